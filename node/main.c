@@ -341,8 +341,8 @@ static void fit_to_memory(struct config *config)
     }
 }
 
-/* A managed member renews its certificate first. If that fails, it starts all the same
- * while the previous one is valid, and the keeper retries. */
+/* A managed member renews its certificate first. If that fails, it still starts while
+ * the previous certificate is valid, and the keeper retries. */
 static int open_tls(struct daemon *daemon, struct err *err)
 {
     const struct config *config = &daemon->config;
