@@ -14,6 +14,7 @@
 #include "cli/context.h"
 #include "cli/etcd_names.h"
 #include "cli/help.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/terminal.h"
 #include "cli/secret.h"
 #include "cli/setup_main.h"
@@ -181,9 +182,10 @@ static void choose_locale(void)
 static bool has_reached_cluster(const struct session *session, enum exit_code code,
                                 const struct err *err)
 {
-    return code == EXIT_OK || (session->kvd != NULL && session->settings.user == NULL &&
-                               code != EXIT_CONNECTION && code != EXIT_OUTCOME &&
-                               err->code != ERR_NETWORK && err->code != ERR_TIMEOUT);
+    return code == EXIT_OK ||
+           (session->kvd != NULL && session->settings.user == NULL &&
+            code != EXIT_CONNECTION && code != EXIT_OUTCOME && err->code != ERR_NETWORK &&
+            err->code != ERR_TIMEOUT && refusal_in(err->text) != REFUSAL_NO_LEADER);
 }
 
 int main(int argc, char **argv)
