@@ -53,6 +53,7 @@ static void put_escaped(struct line *line, const char *text)
 
     for (size_t i = 0; i < all.len; i++) {
         size_t control = utf8_control_len(all, i);
+        unsigned separator = utf8_separator(all, i);
         unsigned char c = all.ptr[i];
         char code[8];
 
@@ -66,6 +67,10 @@ static void put_escaped(struct line *line, const char *text)
         } else if (control > 0) {
             i += control - 1;
             snprintf(code, sizeof(code), "\\u%04x", all.ptr[i]);
+            put_str(line, code);
+        } else if (separator != 0) {
+            i += utf8_separator_len(separator) - 1;
+            snprintf(code, sizeof(code), "\\u%04x", separator);
             put_str(line, code);
         } else if (c >= 0x80 && !readable) {
             put_str(line, "\\ufffd");

@@ -119,7 +119,9 @@ void log_output_start(void)
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(&changed, &attributes);
     pthread_condattr_destroy(&attributes);
-    CHECK(thread_start(&thread, run, NULL) == 0);
+    if (thread_start(&thread, run, NULL) != 0) {
+        return; /* lines are written directly, so the failure of the start is logged */
+    }
     pthread_setname_np(thread, "kvd-stderr");
     pthread_detach(thread);
     started = true;

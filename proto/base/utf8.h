@@ -22,4 +22,24 @@ static inline size_t utf8_control_len(struct slice text, size_t at)
                : 0;
 }
 
+/* The code point of the Unicode line separator (U+0085, U+2028 or U+2029) at
+ * text.ptr[at], or 0. Many line readers split at these, so JSON output escapes them. */
+static inline unsigned utf8_separator(struct slice text, size_t at)
+{
+    const uint8_t *p = text.ptr + at;
+
+    if (p[0] == 0xc2 && at + 1 < text.len && p[1] == 0x85) {
+        return 0x85;
+    }
+    return p[0] == 0xe2 && at + 2 < text.len && p[1] == 0x80 && (p[2] & 0xfe) == 0xa8
+               ? 0x2028U + (p[2] & 1)
+               : 0;
+}
+
+/* The length in bytes of such a separator. */
+static inline size_t utf8_separator_len(unsigned separator)
+{
+    return separator == 0x85 ? 2 : 3;
+}
+
 #endif

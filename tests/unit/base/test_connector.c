@@ -6,20 +6,15 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/lookup.h"
 #include "tests/unit/base/name_service.h"
 
 #define FAR_MS 10000
 
-static int64_t now_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
+/* Advances only when a wait times out, so a stalled machine adds no time. */
+static int64_t now_ms = 1000000;
 
 /* ---- servers ---- */
 
@@ -73,27 +68,42 @@ static void describe(int fd, char host[INET6_ADDRSTRLEN])
 
 static struct outcome dial(const char *host, int64_t timeout_ms, int64_t lookup_ms)
 {
-    int64_t begun_ms = now_ms();
+    int64_t begun_ms = now_ms;
     struct connector *connector =
         connector_open(host, port, begun_ms + timeout_ms, lookup_ms);
     struct outcome out = {0};
     int fd;
 
-    while ((out.rc = connector_step(connector, now_ms(), &fd, &out.err)) ==
+    while ((out.rc = connector_step(connector, now_ms, &fd, &out.err)) ==
            CONNECTOR_AGAIN) {
         struct pollfd p = {.fd = connector_fd(connector), .events = POLLIN};
-        int64_t wait_ms = connector_due_ms(connector) - now_ms();
+        int64_t wait_ms = connector_due_ms(connector) - now_ms;
 
-        cr_assert_lt(now_ms() - begun_ms, FAR_MS + 1000, "it does not end");
-        poll(&p, 1, wait_ms < 0 ? 0 : (int)wait_ms);
+        cr_assert_lt(now_ms - begun_ms, FAR_MS + 1000, "it does not end");
+        if (wait_ms > 0 && poll(&p, 1, (int)wait_ms) == 0) {
+            now_ms += wait_ms;
+        }
     }
-    out.took_ms = now_ms() - begun_ms;
+    out.took_ms = now_ms - begun_ms;
     out.refused = connector_refused(connector);
     if (out.rc == 0) {
         describe(fd, out.host);
     }
     connector_close(connector);
     return out;
+}
+
+static void await_lookup(const char *host)
+{
+    struct sockaddr_storage worked;
+    struct lookup *lookup = lookup_begin(host, &worked);
+
+    if (!lookup_is_finished(lookup)) {
+        struct pollfd p = {.fd = lookup_fd(lookup), .events = POLLIN};
+
+        cr_assert_eq(poll(&p, 1, FAR_MS), 1);
+    }
+    lookup_end(lookup);
 }
 
 Test(connector, a_numeric_address_needs_no_lookup)
@@ -198,7 +208,7 @@ Test(connector, a_changed_address_is_found)
     usleep(2600000);
     service_set("127.0.0.3", false);
     cr_assert_eq(dial("host.test", FAR_MS, FAR_MS).rc, 0); /* wherever */
-    usleep(100000);
+    await_lookup("host.test");
     out = dial("host.test", FAR_MS, FAR_MS);
 
     cr_assert_str_eq(out.host, "127.0.0.3");
@@ -221,6 +231,7 @@ Test(connector, errors_name_the_failed_step)
     cr_assert_not_null(strstr(out.err.text, "resolve: no answer in time"), "%s",
                        out.err.text);
 
+    await_lookup("host.test");
     out = dial("host.test", 400, FAR_MS);
     cr_assert_eq(out.rc, ERR_TIMEOUT);
     cr_assert_not_null(strstr(out.err.text, "connect: no answer in time"), "%s",

@@ -115,3 +115,11 @@ Test(log, level_names_are_parsed)
     cr_assert_not(log_level_parse("loud", &level));
     cr_assert_not(log_level_parse("", &level));
 }
+
+Test(log, unicode_line_separators_are_escaped, .init = start)
+{
+    log_info("it-happened", "released",
+             LOG_TEXT("lock", "a\xe2\x80\xa8\xe2\x80\xa9\xc2\x85\xe2\x80\xa7"));
+
+    cr_assert_not_null(strstr(last, "a\\u2028\\u2029\\u0085\xe2\x80\xa7\""), "%s", last);
+}

@@ -45,19 +45,20 @@ static void write_line(int number)
     log_output(slice_of(line, 200));
 }
 
-/* Reads until the pipe is briefly idle. */
-static size_t read_all(char *bytes, size_t room)
+/* Reads until the last text has arrived and the pipe is briefly idle. */
+static size_t read_all(char *bytes, size_t room, const char *last)
 {
     struct pollfd file = {.fd = reader, .events = POLLIN};
     size_t len = 0;
 
-    while (poll(&file, 1, 300) > 0) {
+    bytes[0] = '\0';
+    while (poll(&file, 1, strstr(bytes, last) != NULL ? 300 : 10000) > 0) {
         ssize_t n = read(reader, bytes + len, room - 1 - len);
 
         cr_assert_gt(n, 0);
         len += (size_t)n;
+        bytes[len] = '\0';
     }
-    bytes[len] = '\0';
     return len;
 }
 
@@ -69,7 +70,7 @@ Test(log_output, lines_are_written_in_order)
         write_line(i);
     }
     log_output_flush();
-    cr_assert_eq(read_all(bytes, sizeof(bytes)), 100 * 200);
+    cr_assert_eq(read_all(bytes, sizeof(bytes), "099\n"), 100 * 200);
     for (int i = 0; i < 100; i++) {
         cr_assert_eq(atoi(bytes + (size_t)i * 200 + 190), i);
     }
@@ -90,7 +91,7 @@ Test(log_output, a_blocked_reader_does_not_block_logging)
     log_output_flush();
     cr_expect_lt(seconds() - began, 5, "it gives up after a second");
     cr_assert_gt(log_output_lost(), 0);
-    read_all(bytes, sizeof(bytes));
+    read_all(bytes, sizeof(bytes), "\"lines\":");
     told = strstr(bytes, "\"lines\":");
     cr_assert_not_null(told);
     cr_assert_eq(sscanf(told, "\"lines\":%u", &lost), 1);

@@ -107,7 +107,7 @@ Test(lookup, a_result_is_reused_after_the_first_caller_gives_up)
     cr_assert_eq(service.n_asked, 1);
 }
 
-Test(lookup, threads_are_bounded_and_all_names_resolve)
+Test(lookup, threads_are_bounded_and_all_names_resolve, .timeout = 60)
 {
     struct lookup *asked[3 * LOOKUP_THREADS];
     char name[32];
@@ -117,7 +117,12 @@ Test(lookup, threads_are_bounded_and_all_names_resolve)
         snprintf(name, sizeof(name), "slow%d.test", i);
         asked[i] = ask(name);
     }
-    usleep(50000);
+    pthread_mutex_lock(&service.lock);
+    while (service.n_asking < LOOKUP_THREADS) {
+        pthread_cond_wait(&service.changed, &service.lock);
+    }
+    pthread_mutex_unlock(&service.lock);
+    usleep(50000); /* for any further thread */
     cr_assert_eq(service.n_asking_max, LOOKUP_THREADS);
     service_set("10.1.1.4", false);
     for (int i = 0; i < 3 * LOOKUP_THREADS; i++) {
