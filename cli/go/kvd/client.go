@@ -56,6 +56,7 @@ type Client struct {
 	grants, tries, checks, releases gate
 	renewals                        [64]gate     // by the bit length of the TTL: short leases cannot wait for long ones
 	acquiring                       atomic.Int32 // calls of Lock in progress
+	resting                         resting
 	watches                         watches
 	cursors                         atomic.Int32 // open streams of Watch and View
 	retries                         atomic.Int32 // calls of retry in progress

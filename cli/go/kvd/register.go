@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
+
+const maxFormer = 64 // lost leases from which a registration takes its key back at once
 
 // Registration is a key that exists while this process runs. It returns after it was deleted, after
 // its lease was lost and after a restore. While another lease owns the key, the registration waits for
@@ -26,9 +29,9 @@ type Registration struct {
 	value atomic.Pointer[string]
 	owner atomic.Pointer[Session] // the session that the key was last seen with, or nil
 
-	writing  chan struct{} // guards session and previous
-	session  *Session
-	previous int64 // the lease of the session before it
+	writing chan struct{} // guards session and former
+	session *Session
+	former  []int64 // the leases of the last sessions before it, which a restore can bring back
 
 	closed   chan struct{} // closeErr is set
 	closeErr error
@@ -47,7 +50,8 @@ func (c *Client) Register(ctx context.Context, key, value string, opts ...LockOp
 	r.value.Store(&value)
 	if err := r.write(ctx); err != nil {
 		defer done()
-		if r.cancel(); r.session != nil {
+		r.cancel()
+		if r.session != nil {
 			r.session.abandon()
 		}
 		return nil, err
@@ -156,7 +160,7 @@ func (r *Registration) tryWrite(ctx context.Context) (settled bool, err error) {
 			return false, err
 		}
 		if old := r.session; old != nil {
-			r.previous = old.lease
+			r.former = append(r.former[max(0, len(r.former)-maxFormer+1):], old.lease)
 			go old.abandon()
 		}
 		r.session = s
@@ -179,7 +183,7 @@ func (r *Registration) tryWrite(ctx context.Context) (settled bool, err error) {
 		if r.owner.Swap(nil) == s {
 			logLater(slog.LevelWarn, "kvd: registered key was deleted or overwritten", "key", r.key)
 		}
-		if lease != 0 && lease != r.previous {
+		if lease != 0 && !slices.Contains(r.former, lease) {
 			return true, nil
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Session) keepAlive(sent time.Time) {
 	ctx, cancel := either(s.held, c.open)
 	defer cancel()
 	var err error
-	for err == nil && sleep(ctx, time.Until(sent.Add(s.ttl/3))) {
+	for err == nil && c.resting.wait(ctx, sent, s.ttl/3) {
 		sent, err = s.renew(ctx, sent.Add(s.ttl-min(s.ttl/5, maxMargin)))
 	}
 	if c.open.Err() != nil {

@@ -162,7 +162,8 @@ func (ws *watches) stream(a *attempt) error {
 			idle <- unused
 		}()
 		err = ws.receive(stream)
-		if cancel(); <-idle {
+		cancel()
+		if <-idle {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 """A key that exists as long as the client does: it is written again whenever it is missing."""
 
 import asyncio
+import collections
 import contextlib
 import math
 from typing import Optional
@@ -19,6 +20,7 @@ from ._write import write
 
 _PAUSE_SECONDS = 0.1  # between repairs, in case another program keeps changing the key
 _ERROR_SECONDS = 1.0
+_FORMER_MAX = 64  # lost leases from which a registration takes its key back at once
 
 
 class Registration:
@@ -34,6 +36,7 @@ class Registration:
         self._label = f"the key {self.key.decode(errors='replace')!r}"
         self._lease = Lease(services.leases)
         self._previous = self._lease  # a lost lease that may still own the key
+        self._former = collections.deque[int](maxlen=_FORMER_MAX)  # a restore can bring them back
         self._present = False
         self._given_up = False  # at exit, without the event loop
         self._mutex = Gate(1)  # an older value must not overwrite a newer one
@@ -157,7 +160,7 @@ class Registration:
         was_present, self._present = self._present, bool(kv and kv.lease == self._lease.id)
         if was_present and not self._present:
             _log.warning(f"{self._label} was deleted or overwritten")
-        if kv and (kv.lease not in (0, self._lease.id, self._previous.id)
+        if kv and (kv.lease not in (0, self._lease.id, *self._former)
                    or self._present and kv.value == value):
             return response
         self._check_open()
@@ -177,4 +180,5 @@ class Registration:
             lease._revoke()
         self._check_open()
         lease._label, lease._logs = f"the lease of {self._label}", True
+        self._former.append(self._lease.id)
         self._lease = lease

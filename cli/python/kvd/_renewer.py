@@ -8,6 +8,7 @@ Nothing here waits for the client's event loop, its connections or its logins.
 import asyncio
 import collections
 import heapq
+import itertools
 import math
 import threading
 from typing import Any, Callable, Coroutine, Optional
@@ -28,6 +29,7 @@ _KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
 _WINDOW = 128  # renewals that are sent and not answered
 _WAITERS_WINDOW_MIN = 16
+_GROUP_MAX = 64  # renewals that become due together
 _BACKLOG_SECONDS = 0.5  # for which the renewals of waiters may delay that of a holder
 _REJECTIONS_MAX = 2  # in a row: the stream's token, and one that another call has fetched
 _OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
@@ -102,6 +104,7 @@ class Renewer:
         self.cluster = cluster
         self.trouble = ""  # the last error, as the end of a sentence
         self._tenures: set[Tenure] = set()
+        self._resting: dict[Tenure, None] = {}  # not due yet, in the order of their renewals
         self._due: list[tuple[bool, float, int, Tenure]] = []  # a heap
         self._line: Optional[_Line] = None  # the standing stream
         self._member: Optional[Member] = None  # that it last used
@@ -143,6 +146,7 @@ class Renewer:
         for timer in tenure.timers:
             timer.cancel()
         self._tenures.discard(tenure)
+        self._resting.pop(tenure, None)
         if not self._tenures:
             self._due.clear()
             self._stand(None)
@@ -150,8 +154,22 @@ class Renewer:
     def _schedule(self, tenure: Tenure) -> None:
         for timer in tenure.timers:
             timer.cancel()
-        tenure.timers = [later(tenure.sent + tenure.ttl / 3, lambda: self._renew(tenure)),
+        tenure.timers = [later(tenure.sent + tenure.ttl / 3, lambda: self._renew_group(tenure)),
                          later(tenure.valid_until, tenure.expire)]
+        self._resting.pop(tenure, None)
+        self._resting[tenure] = None
+
+    def _renew_group(self, due: Tenure) -> None:
+        """Renewals that arrive together share one write to the Raft log. So the leases that are
+        past half of their interval are renewed early, and from then on are due together.
+        That adds renewals, so it is skipped while others wait to be sent."""
+        moment, room = now(), 0 if self._due else _GROUP_MAX - 1
+        early = (tenure for tenure in self._resting
+                 if tenure is not due and tenure.sent + tenure.ttl / 6 <= moment)
+        for tenure in [due, *itertools.islice(early, room)]:
+            del self._resting[tenure]
+            tenure.timers[0].cancel()
+            self._renew(tenure)
 
     def _renew(self, tenure: Tenure) -> None:
         if self._client_loop.is_closed():
