@@ -1,6 +1,6 @@
 # kvd: build, test, run. `make help` lists the targets.
 
-VERSION := 0.4.0
+VERSION := 0.5.0
 B       := build
 
 # All processors, unless -j says otherwise. V=1 shows whole commands.
@@ -112,7 +112,7 @@ CANARY_SRC := $(wildcard tests/canary/*.c)
 # A fuzz target links as a unit test of node does, with a simulated member where it needs
 # one, or with what it needs of kvctl.
 FUZZ_SRC   := $(wildcard tests/fuzz/fuzz_*.c)
-FUZZ_CLI   := invitation template txn_text
+FUZZ_CLI   := invitation load template txn_text
 FUZZ_TEXTS := texts
 FUZZ_CERTS := certs
 FUZZ_NODE  := calls enroll fetch peers
@@ -258,6 +258,9 @@ $(eval $(call flavour,san,$(SANITIZE)))
 $(eval $(call flavour,fail,$(FAIL)))
 $(eval $(call flavour,cov,$(COVERAGE)))
 $(eval $(call flavour,tsan,$(TSAN)))
+# The model of kvctl reload replaces each function for which it defines a wrapper.
+$(foreach f,rel san fail,$(B)/$(f)/tests/unit/cli/reload/test_model): LINK_FIRST = $(LINK_TEST) \
+    $(shell nm $@.o | sed -n 's/.* T __wrap_/-Wl,--wrap=/p')
 $(B)/tsan/race: $(B)/tsan/tests/tsan/race.o
 	$(link)
 $(B)/fuzz/%: override CC := $(FUZZ_CC)
@@ -435,7 +438,7 @@ export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_r
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
 .PHONY: check unit servers tests layers style sim sim-coverage chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
-.PHONY: soak bench check-long check-bare
+.PHONY: soak bench check-long check-bare mutate
 check: ## build and run the first test stage
 	@tests/run
 
@@ -445,9 +448,9 @@ check-long: ## run the second test stage (needs the git history)
 unit: $(UNIT_BIN) ## run the unit tests under sanitizers
 	@tests/run unit
 
-servers: all $(B)/man/man1/kvctl.1 $(B)/san/kvd $(B)/fail/kvd # what tests with real members run
+servers: all $(B)/man/man1/kvctl.1 $(B)/fail/kvd # what tests with real members run
 
-tests: servers $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim $(CHAOS_BIN) \
+tests: servers $(B)/san/kvd $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim $(CHAOS_BIN) \
        $(MUTATE_BIN) # what both test stages run
 
 layers: ## check #include lines against the layering rules
@@ -489,6 +492,9 @@ interop: all $(B)/fail/kvd ## test with Patroni, Kubernetes, Go, Java, a browser
 cost: $(B)/rel/sim ## compare instruction counts with the baseline [RECORD=1 updates it]
 	@tests/cost/run $(if $(RECORD),--record)
 
+mutate: ## check that tests detect small changes to a file [FILE=raftlog/guard.c MUTATE="--count 20"]
+	@tests/mutate/run $(FILE) $(MUTATE)
+
 fuzz-targets: $(FUZZ_BIN)
 
 fuzz: $(FUZZ_BIN) ## fuzz the parsers of untrusted input [SECONDS=60 TARGET=http2]
@@ -500,7 +506,7 @@ fuzz-corpus: $(FUZZ_BIN) $(B)/fuzz/fuzz-seeds # the same, and keep inputs that r
 soak: ## run the full-length version of each test suite (takes hours)
 	@tests/run --soak
 
-bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd $(B)/kvctl ## run benchmarks and timing tests [PEER=etcd compares with etcd]
+bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so all ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
 	@tests/bench/chart.py build/bench/results.json build/bench/throughput.svg
 	@$(if $(BENCH),,tests/run --soak limits)

@@ -85,6 +85,7 @@ extern const struct command command_member_remove;
 extern const struct command command_member_replace;
 extern const struct command command_member_update;
 extern const struct command command_member_promote;
+extern const struct command command_member_each;
 extern const struct command command_member_survivors;
 extern const struct command command_move_leader;
 extern const struct command command_snapshot_save;

@@ -150,6 +150,7 @@ static int try_stored(struct session *session, unsigned flags, json_t **out,
         session->settings.context = arena_text(&session->arena, name);
         if ((flags & CONTEXT_WARN) != 0) {
             context_warn_overridden(session, *out);
+            context_warn_invisible(name, *out);
         }
     }
     contexts_close(&contexts);

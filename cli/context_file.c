@@ -257,8 +257,11 @@ static int parse(struct contexts *contexts, struct slice text, struct err *err)
     contexts->root =
         json_loadb((const char *)text.ptr, text.len, JSON_REJECT_DUPLICATES, &error);
     if (contexts->root == NULL) {
-        return err_set(err, ERR_INVALID, "line %d: invalid JSON or a duplicate name",
-                       error.line);
+        return err_set(err, ERR_INVALID, "line %d: %s", error.line,
+                       json_error_code(&error) == json_error_duplicate_key
+                           ? "a duplicate name"
+                           : "invalid JSON; kvctl rewrites this file, so it allows no "
+                             "comments or trailing commas");
     }
     if (json_unpack(contexts->root, "{s?s, s:o!}", "current", &current, "contexts",
                     &contexts->all) != 0 ||

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/invisible.h"
 #include "base/mem.h"
 
 static const char *const credentials[] = {"user", "token-file", "cert"};
@@ -84,6 +85,24 @@ void context_warn_overridden(const struct session *session, const json_t *contex
                 "warning: the credentials of context %s are used for %s, which the "
                 "context does not list\n",
                 set->context, address_of(set));
+    }
+}
+
+void context_warn_invisible(const char *name, json_t *context)
+{
+    const char *field;
+    json_t *value;
+
+    json_object_foreach(context, field, value)
+    {
+        uint32_t rune =
+            invisible_find(slice_of(json_string_value(value), json_string_length(value)));
+
+        if (rune != 0) {
+            fprintf(stderr,
+                    "warning: context \"%s\": %s has the invisible character U+%04X\n",
+                    name, field, (unsigned)rune);
+        }
     }
 }
 

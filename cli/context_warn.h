@@ -10,6 +10,9 @@
  * to endpoints that it does not list. */
 void context_warn_overridden(const struct session *session, const json_t *context);
 
+/* For an applied context: values with a character that an editor does not show. */
+void context_warn_invisible(const char *name, json_t *context);
+
 /* For a session without a context: a variable that replaces the current context. */
 void context_warn_ignored(const struct session *session);
 

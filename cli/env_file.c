@@ -2,6 +2,9 @@
 #include "cli/env_file.h"
 
 #include <ctype.h>
+#include <stdio.h>
+
+#include "base/invisible.h"
 
 struct cursor {
     struct slice rest; /* the text after the current line */
@@ -128,6 +131,12 @@ static int parse_line(const struct env_file *file, struct cursor *cursor, struct
     }
     if (why != NULL) {
         return err_set(err, ERR_INVALID, "%s", why);
+    }
+    if (file->decode == NULL && invisible_at_ends(value) != 0) {
+        fprintf(stderr,
+                "warning: %s, line %zu: the value begins or ends with an invisible "
+                "character\n",
+                file->path, cursor->line);
     }
     rc = file->decode != NULL ? file->decode(file->owner, &value, quote, err) : 0;
     return rc == 0 ? file->add(file->owner, slice_trim(name), value, err) : rc;

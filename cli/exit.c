@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "cli/errors.h"
 #include "cli/print/terminal.h"
 
 void exit_explain(const char *text)
@@ -33,7 +34,14 @@ enum exit_code exit_code_of(int rc)
         return EXIT_INPUT;
     case ERR_NOT_FOUND:
     case ERR_EXISTS:
+    case ERR_CONFLICT:
+    case ERR_UNMET:
+    case ERR_UNSAFE:
+    case ERR_DAMAGED:
+    case ERR_WRONG_SERVER:
         return EXIT_CONDITION;
+    case ERR_LOCK_LOST:
+        return EXIT_LOST;
     case ERR_UNKNOWN:
         return EXIT_OUTCOME;
     default:

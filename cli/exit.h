@@ -22,7 +22,7 @@ enum exit_code {
 /* One sentence on stderr, in red on a terminal. */
 void exit_explain(const char *text);
 
-/* Of an error code of base/err.h. */
+/* Of an error code of base/err.h or cli/errors.h. */
 enum exit_code exit_code_of(int rc);
 
 #endif

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <langinfo.h>
 #include <locale.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
 
 #include "base/mem.h"
+#include "base/process.h"
 #include "cli/auto_renew.h"
 #include "cli/command_find.h"
 #include "cli/context.h"
@@ -194,10 +194,10 @@ int main(int argc, char **argv)
     struct err err = {0};
     enum exit_code code;
 
+    process_prepare();
     prctl(PR_SET_DUMPABLE, 0); /* passwords and keys: no core file, no tracing */
     choose_locale();
     terminal_guard_stderr();
-    signal(SIGPIPE, SIG_DFL);
     if (argc >= 4 && strcmp(argv[1], SETUP_ARGUMENT) == 0) {
         return setup_main((const char **)argv + 2, (size_t)argc - 2);
     }
@@ -270,6 +270,7 @@ const struct command *const commands[] = {
     &command_member_replace,
     &command_member_update,
     &command_member_promote,
+    &command_member_each,
     &command_member_survivors,
     &command_move_leader,
     &command_snapshot_save,

@@ -7,6 +7,8 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "base/invisible.h"
+
 #define SECRET_MAX 1024
 #define CTRL_C     3
 #define CTRL_D     4
@@ -125,6 +127,12 @@ int secret_read(struct arena *arena, const char **out, struct err *err)
         return err_set(err, ERR_INVALID, "stdin: the password is too long");
     }
     line[len] = '\0';
+    if ((len > 0 && line[len - 1] == '\r') ||
+        invisible_at_ends(slice_of(line, len)) != 0) {
+        fputs("warning: the password from stdin includes a carriage return or another "
+              "invisible character\n",
+              stderr);
+    }
     *out = keep(arena, line);
     return 0;
 }

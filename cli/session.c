@@ -2,6 +2,7 @@
 #include "cli/session.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,8 +10,10 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/auto_renew.h"
+#include "cli/errors.h"
 #include "cli/exit.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 #include "cli/secret.h"
 
 #define FIELD(name) offsetof(struct settings, name)
@@ -238,9 +241,16 @@ static void trace_to_stderr(void *owner, const char *line)
     fprintf(stderr, "debug: %s\n", line);
 }
 
-static void report_unrelated(const char *why)
+static void report_cut_off(const char *why)
 {
-    fprintf(stderr, "Cluster not found: %s\n", why);
+    if (!refusal_concerns_certificate(why)) {
+        fprintf(stderr, "Cluster not found: %s\n", why);
+        return;
+    }
+    fprintf(stderr, "Cannot reconnect, still trying: %s%s\n", why,
+            strstr(why, TLS_TEXT_UNKNOWN_CA) != NULL
+                ? "; if the cluster's CA has been replaced, run kvctl login again"
+                : "");
 }
 
 /* A file of TLS cannot be used, or the system is out of everything. */
@@ -320,7 +330,7 @@ enum exit_code session_kvd(struct session *session, struct kvd_client **out,
             err_set(err, rc, "%s", error.text);
             return session_kvd_exit_code(rc);
         }
-        client_expect(kvd_inner(session->kvd), session->parent, report_unrelated);
+        client_expect(kvd_inner(session->kvd), session->parent, report_cut_off);
         auto_renew_start(session);
     }
     *out = session->kvd;
@@ -375,7 +385,7 @@ enum exit_code session_kvd_exit_code(int rc)
             return rows[i].code;
         }
     }
-    return EXIT_ERROR;
+    return rc <= ERR_CLI_FIRST ? exit_code_of(rc) : EXIT_ERROR;
 }
 
 int session_call(struct session *session, const struct client_method *method,
@@ -391,6 +401,36 @@ static bool answers(const Etcdserverpb__TxnResponse *res,
 {
     return res->n_responses == 1 && res->header != NULL &&
            (int)res->responses[0]->response_case == (int)op->request_case;
+}
+
+int conditions_explain(const struct conditions *conditions, const char *key,
+                       const Etcdserverpb__TxnResponse *res, struct err *err)
+{
+    const Mvccpb__KeyValue *kv = NULL;
+
+    if (res->n_responses == 1 &&
+        res->responses[0]->response_case ==
+            ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE &&
+        res->responses[0]->response_range->n_kvs == 1) {
+        kv = res->responses[0]->response_range->kvs[0];
+    }
+    if (kv == NULL) {
+        return err_set(err, ERR_UNMET, "condition not met: \"%s\" does not exist", key);
+    }
+    if (conditions->if_absent || conditions->if_rev == 0) {
+        return err_set(err, ERR_UNMET,
+                       "condition not met: \"%s\" exists, at revision %" PRId64, key,
+                       kv->mod_revision);
+    }
+    if (conditions->if_rev > 0 && conditions->if_rev != kv->mod_revision) {
+        return err_set(err, ERR_UNMET,
+                       "condition not met: \"%s\" is at revision %" PRId64
+                       ", not at %" PRId64,
+                       key, kv->mod_revision, conditions->if_rev);
+    }
+    return err_set(err, ERR_UNMET,
+                   "condition not met: \"%s\" has another value, at revision %" PRId64,
+                   key, kv->mod_revision);
 }
 
 int session_call_if(struct session *session, const struct conditions *conditions,

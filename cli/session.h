@@ -102,15 +102,19 @@ enum exit_code session_kvd(struct session *session, struct kvd_client **out,
  * still has the cause of a failed write. */
 enum exit_code session_flush(struct session *session, struct err *err);
 
-/* Of a failure of libkvd. */
+/* Of a failure of libkvd, or a code of cli/errors.h. */
 enum exit_code session_kvd_exit_code(int rc);
 
 /* client_call with the session's client and arena. */
 int session_call(struct session *session, const struct client_method *method,
                  const ProtobufCMessage *request, void *reply, struct err *err);
 
+/* Why the conditions did not hold: ERR_UNMET with a sentence. */
+int conditions_explain(const struct conditions *conditions, const char *key,
+                       const Etcdserverpb__TxnResponse *res, struct err *err);
+
 /* Does op on a key when the conditions hold, in one transaction; *out is what op
- * answered, with a header. ERR_EXISTS with a sentence when they do not hold. */
+ * answered, with a header. ERR_UNMET with a sentence when they do not hold. */
 int session_call_if(struct session *session, const struct conditions *conditions,
                     const char *name, ProtobufCBinaryData key,
                     Etcdserverpb__RequestOp *op, Etcdserverpb__ResponseOp **out,

@@ -1,6 +1,6 @@
-/* Reports lock and lease events. They are not stored, hashed or returned to clients: the
- * listener may miss some and must not change the state. None are reported while the
- * database is loading. */
+/* Reports lock, lease and membership events. They are not stored, hashed or returned to
+ * clients: the listener may miss some and must not change the state. None are reported
+ * while the database is loading. */
 #include "kv/facts.h"
 
 #include <string.h>
@@ -98,6 +98,19 @@ void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause)
     if (fact.n_keys > 0 || lease->n_keys == 0) {
         fact.n_keys_all = lease->n_keys;
         report(kv, &fact, lease);
+    }
+}
+
+void fact_member(struct kv *kv, enum kv_fact_kind kind, uint64_t id)
+{
+    const struct kv_member *member = kv_member(kv, id);
+    struct kv_fact fact = {.kind = kind, .member = id};
+
+    if (has_listener(kv) && member != NULL) {
+        fact.member_name = member->name[0] == '\0' && member->n_peer_urls > 0
+                               ? member->peer_urls[0]
+                               : member->name;
+        report(kv, &fact, NULL);
     }
 }
 

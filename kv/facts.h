@@ -22,4 +22,7 @@ void fact_lock(struct kv *kv, enum kv_fact_kind kind, const struct lock_hold *ho
 /* Called before the lease's keys are deleted. */
 void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause);
 
+/* Reports a change to a listed member. Called before a removal, and after the others. */
+void fact_member(struct kv *kv, enum kv_fact_kind kind, uint64_t id);
+
 #endif

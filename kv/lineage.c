@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/bytes.h"
 #include "api/cluster_version.h"
 #include "base/check.h"
 #include "base/log.h"
@@ -28,7 +29,8 @@ bool lineage_load(struct kv *kv, struct slice bytes)
     Kvd__Command__Lineage *row =
         kvd__command__lineage__unpack(NULL, bytes.len, bytes.ptr);
     struct lineage *lineage = &kv->lineage;
-    bool good = row != NULL && timelines_decode(&lineage->timelines, row->timelines);
+    bool good = row != NULL && timelines_decode(&lineage->timelines, row->timelines) &&
+                recoveries_load(&lineage->recoveries, api_slice(row->recoveries));
 
     if (good) {
         lineage->restored = row->restored;
@@ -52,6 +54,8 @@ static void store(struct kv *kv)
     row.timelines = &timelines;
     row.restored = lineage->restored;
     row.advances = lineage->advances;
+    row.recoveries =
+        api_bytes(slice_of(lineage->recoveries.bytes, lineage->recoveries.len));
     lineage->hash = members_write(kv, LINEAGE_ID, &row.base, lineage->hash);
     arena_close(&arena);
 }
@@ -163,6 +167,10 @@ enum api_status lineage_advance(struct kv *kv, const Kvd__Command__Command *comm
     }
     if (req->lost_history && command->internal) { /* --force-new-cluster */
         trust_history_lost(kv);
+        if (kv->meta.version >= CLUSTER_VERSION_8) {
+            recoveries_add_forced(kv, command->clones);
+            store(kv);
+        }
     }
     if (revision > kv->meta.revision) {
         begin_timeline(kv, kv->meta.revision);
@@ -191,6 +199,9 @@ void lineage_note(struct kv *kv)
     }
     lineage->restored = 0;
     lineage->advances = false;
+    if (restored != 0) {
+        recoveries_set_time(kv);
+    }
     begin_timeline(kv, restored != 0 ? restored : kv->meta.revision);
     if (advances) {
         advance(kv, past_lost_history(kv, kv->meta.revision), true);

@@ -9,6 +9,7 @@
 #include "api/timeline.h"
 #include "base/slice.h"
 #include "kv/kv.h"
+#include "kv/recoveries.h"
 #include "kv/reply.h"
 
 #define LINEAGE_ID 0x6b76642e6c696e65 /* "kvd.line": row ID in the member table */
@@ -17,7 +18,8 @@ struct lineage {
     struct timelines timelines;
     int64_t restored; /* revision of the backup, until the first entry after a restore */
     bool advances;    /* that entry advances the revision */
-    uint64_t hash;    /* of the row; 0 if there is no row */
+    struct recoveries recoveries;
+    uint64_t hash; /* of the row; 0 if there is no row */
 };
 
 /* Called at open. Returns false if the row is damaged. */

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "kv/ages.h"
 #include "kv/alarm.h"
+#include "kv/facts.h"
 #include "kv/kv_private.h"
 #include "kv/trust/trust_apply.h"
 
@@ -125,6 +126,7 @@ static void put_removed(struct kv *kv, uint64_t id)
 
     row.id = id;
     row.removed = true;
+    fact_member(kv, KV_FACT_MEMBER_REMOVED, id);
     members_put(kv, &row);
     trust_member_removed(kv, id);
 }
@@ -132,6 +134,7 @@ static void put_removed(struct kv *kv, uint64_t id)
 void members_add(struct kv *kv, const Kvd__Command__Member *member, uint64_t replaced)
 {
     put_new(kv, member);
+    fact_member(kv, KV_FACT_MEMBER_ADDED, member->id);
     if (replaced != 0) {
         put_removed(kv, replaced);
     }
@@ -146,7 +149,7 @@ static enum api_status add(struct kv *kv, const Kvd__Command__Command *command)
         return API_MEMBER_NEEDS_INVITATION;
     }
     if (status == API_OK) {
-        put_new(kv, req->member);
+        members_add(kv, req->member, 0);
     }
     return status;
 }
@@ -185,6 +188,7 @@ static enum api_status update(struct kv *kv, const Kvd__Command__Command *comman
     row.peer_urls = req->peer_urls;
     trust_member_changes(kv, row.id, &row);
     members_put(kv, &row);
+    fact_member(kv, KV_FACT_MEMBER_UPDATED, req->id);
     return API_OK;
 }
 
@@ -203,6 +207,7 @@ static enum api_status promote(struct kv *kv, const Kvd__Command__Command *comma
     row = *members_row(kv, id);
     row.learner = false;
     members_put(kv, &row);
+    fact_member(kv, KV_FACT_MEMBER_PROMOTED, id);
     return API_OK;
 }
 
@@ -227,7 +232,7 @@ static enum api_status replace(struct kv *kv, const Kvd__Command__Command *comma
     }
     trust_member_changes(kv, req->id, req->member); /* a rejoining member keeps its key */
     put_removed(kv, req->id);
-    put_new(kv, req->member);
+    members_add(kv, req->member, 0);
     return API_OK;
 }
 

@@ -51,6 +51,7 @@ struct range_scan {
     size_t n_done;             /* of the matches, by SORT or MEASURE */
     size_t n_listed;           /* of the matches, by list_matches */
     size_t held;               /* bytes that the matches of a sorted read own */
+    size_t kept;               /* bytes of the names that were copied between pages */
     size_t measured;           /* encoded bytes of the ids and measured matches */
     struct kv_listing listing; /* n: the ids; not 0: the result is a listing */
     struct record_id *ids;     /* of the first matches, which have left that array */

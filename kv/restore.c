@@ -66,6 +66,9 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
         ages_init_row(kv, false);
     }
     kv->meta.version = CLUSTER_VERSION_MAX;
+    if (!how->forced) {
+        recoveries_add_restore(kv, how->clones);
+    }
     trust_restored(kv);
     put_members(kv, how);
     advance_counters(kv, how);

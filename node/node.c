@@ -434,7 +434,7 @@ static void open_machine(struct node *node)
                    node->members.self, node->dir.identity.store_id);
     upgrade_init(&node->upgrade, node->env);
     compactor_init(&node->compactor, node->config, node->env);
-    roster_init(&node->following.roster, node->env, node->dir.path);
+    roster_init(&node->members_view.roster, node->env, node->dir.path);
     members_begin(node);
     self_notes_open(node);
     admission_init(&node->admission);
@@ -674,7 +674,8 @@ bool node_idle(const struct node *node)
 {
     return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
-           backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
+           backups_idle(&node->backups) && node->replay == NULL &&
+           roster_idle(&node->members_view.roster) &&
            rollback_check_idle(&node->rollback) && audit_idle(&node->audit) &&
            issuers_reload_idle(&node->authn.issuers) && trust_keeper_idle(node) &&
            passwords_idle(&node->authn.passwords) && notes_idle(&node->self_notes.notes);
@@ -721,7 +722,7 @@ int node_close_checked(struct node *node, struct err *err)
     peers_close(node->peers);
     trust_keeper_close(node);
     membership_close(&node->members);
-    members_end(&node->following);
+    members_end(&node->members_view);
     if (node->dir.path != NULL) {
         datadir_close(&node->dir);
     }

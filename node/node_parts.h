@@ -64,7 +64,7 @@ struct node {
     uint64_t epoch;       /* random, of this start */
     uint64_t next_lease;  /* id for a lease whose client chose none; 0: draw one */
     struct membership members;
-    struct members_view following;
+    struct members_view members_view;
     bool retired; /* the data directory: it is set aside, since --rejoin was given */
     bool damaged; /* its data cannot be opened: rejoin.h */
     bool joins;   /* it asks who it is, before there is an identity */
@@ -113,9 +113,10 @@ struct node {
     struct upkeep upkeep;
     struct snapshot_install snapshot_install;
     struct backups backups;
-    size_t n_backups;     /* under way: rpc_snapshot.c */
-    size_t n_backup_jobs; /* of them */
-    size_t n_dial_backs;  /* in progress: dial_back.c */
+    size_t n_backups;      /* under way: rpc_snapshot.c */
+    size_t n_backup_jobs;  /* of them */
+    struct replay *replay; /* in progress, or NULL: rpc_replay.c */
+    size_t n_dial_backs;   /* in progress: dial_back.c */
     struct conns *conns;
     struct metrics metrics;
     struct self_notes self_notes;

@@ -185,6 +185,7 @@ void snapshot_install_continue(struct node *node, uint64_t now_ms)
         .index = index,
         .term = raftlog_committed_term(node->log, index),
         .first = preferred_source(node),
+        .leader = node->status.leader,
         .urgent = !node->readiness.state,
     };
 

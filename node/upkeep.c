@@ -85,10 +85,10 @@ static void tell_hash(struct node *node)
 {
     Kvd__Peer__StateHash frame = KVD__PEER__STATE_HASH__INIT;
     struct state_check_point vote = state_check_vote(&node->state_check);
-    Kvd__Peer__Vitals vitals;
+    struct vitals_message vitals;
 
     vitals_get_own(node, &vitals);
-    frame.vitals = &vitals;
+    frame.vitals = &vitals.message;
     frame.applied_index = kv_applied_index(node->kv);
     frame.hash = kv_state_hash(node->kv);
     frame.stored_index = u64_min(frame.applied_index, node->status.stored_index);

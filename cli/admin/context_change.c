@@ -9,7 +9,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/files/folder_swap.h"
+#include "cli/files/file_replace.h"
+#include "cli/files/links.h"
 
 /* Creates the directories above path. Returns the innermost one, locked, or -1. */
 static int lock_directory(char *path, bool wait)
@@ -56,17 +57,18 @@ int contexts_open_locked(struct contexts *contexts, bool wait, struct err *err)
 /* Follows a symbolic link, as dotfile managers create them. */
 int contexts_save(const struct contexts *contexts, struct err *err)
 {
-    char *target = realpath(contexts->path, NULL);
+    char *target = link_follow(contexts->path, err);
     char *json = json_dumps(contexts->root, JSON_INDENT(2) | JSON_SORT_KEYS);
     char *text = json != NULL ? mem_printf("%s\n", json) : NULL;
     struct stat facts;
     int rc;
 
-    if (text == NULL ||
-        (target != NULL && stat(target, &facts) == 0 && !S_ISREG(facts.st_mode))) {
+    if (target == NULL) {
+        rc = err_prefix(err, ERR_IO, "cannot store contexts");
+    } else if (text == NULL || (stat(target, &facts) == 0 && !S_ISREG(facts.st_mode))) {
         rc = err_set(err, ERR_IO, "cannot store contexts in %s", contexts->path);
     } else {
-        rc = file_replace(target != NULL ? target : contexts->path, text, 0600, err);
+        rc = file_replace(target, text, 0600, err);
     }
     free(text);
     free(json);

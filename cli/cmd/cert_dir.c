@@ -14,7 +14,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/files/folder_swap.h"
+#include "cli/files/file_replace.h"
 
 #define ADOPTED "adopted"
 #define PEM_MAX 16384 /* of a certificate or a key */
@@ -166,7 +166,9 @@ static int read_file(const struct cert_dir *dir, const char *name, size_t kind, 
     fd = openat(dir->fd, file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || read(fd, out, room) < 0) {
         rc = err_set(err, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO, "read %s/%s: %s",
-                     dir->path, file, strerror(errno));
+                     dir->path, file,
+                     errno == ELOOP ? "it is a symbolic link; put the file itself there"
+                                    : strerror(errno));
     }
     if (fd >= 0) {
         close(fd);
@@ -290,7 +292,9 @@ int cert_dir_mark_adopted(const struct cert_dir *dir, struct err *err)
 
 int cert_dir_check_unadopted(const struct cert_dir *dir, struct err *err)
 {
-    if (faccessat(dir->fd, ADOPTED, F_OK, 0) != 0) {
+    struct stat st;
+
+    if (fstatat(dir->fd, ADOPTED, &st, 0) != 0) {
         return 0;
     }
     return err_set(err, ERR_REFUSED,
@@ -333,7 +337,8 @@ static int write_beside(const struct cert_dir *dir, const char *file, const char
     return rc;
 }
 
-/* The old content gets a name of its own first, so that the file is always there. */
+/* The old content gets a name of its own first, so that the file is always there.
+ * Without hard links, it is missing for a moment. */
 static int put_in_place(const struct cert_dir *dir, const char *file, const char *beside,
                         struct err *err)
 {
@@ -341,12 +346,17 @@ static int put_in_place(const struct cert_dir *dir, const char *file, const char
 
     snprintf(old, sizeof(old), "%s.old", file);
     unlinkat(dir->fd, old, 0);
-    if (linkat(dir->fd, file, dir->fd, old, 0) != 0) {
+    if (linkat(dir->fd, file, dir->fd, old, 0) != 0 &&
+        renameat(dir->fd, file, dir->fd, old) != 0) {
         return cannot(dir, "keep", file, err);
     }
-    return renameat(dir->fd, beside, dir->fd, file) == 0
-               ? 0
-               : cannot(dir, "replace", file, err);
+    if (renameat(dir->fd, beside, dir->fd, file) != 0) {
+        int rc = cannot(dir, "replace", file, err);
+
+        renameat(dir->fd, old, dir->fd, file);
+        return rc;
+    }
+    return 0;
 }
 
 int cert_dir_replace(struct cert_dir *dir, const char *name, const struct cert *cert,

@@ -4,7 +4,7 @@
 #include <strings.h>
 
 #include "cli/admin/member.h"
-#include "cli/cmd/read_only.h"
+#include "cli/admin/read_only.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"

@@ -287,6 +287,11 @@ static int finish(struct rotation *r, struct err *err)
                 was_running ? "The CA rotation is complete"
                             : "No CA rotation is in progress",
                 TRUST_SHORT_ID, trust_id_text(r->list->authority->ca_id, id));
+        if (was_running) {
+            fputs("Replace your saved copy of ca.key with one from a member's trust "
+                  "directory.\n",
+                  out);
+        }
     }
     return rc;
 }

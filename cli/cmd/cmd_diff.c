@@ -24,6 +24,8 @@ static const struct option_spec specs[] = {
      "format of the file, as for kvctl load (default: detected)"},
     {"strip-prefix", 0, OPTION_TEXT, FIELD(load.strip_prefix), "PREFIX",
      "remove this prefix from the keys of the file"},
+    {"profile", 0, OPTION_TEXT, FIELD(load.profile), "NAMES",
+     "Spring profiles of the file, as for kvctl load"},
     {"variables", 0, OPTION_TEXT, FIELD(load.variables), "MODE",
      "treatment of ${VAR} in the file, as for kvctl load"},
     SOURCE_SPECS(struct options),
@@ -98,8 +100,9 @@ static const char *usage_error(const struct options *options, const char **args,
                    ? "--file is compared with one non-empty PREFIX of the current cluster"
                    : NULL;
     }
-    if (load->format != NULL || load->strip_prefix != NULL || load->variables != NULL) {
-        return "--format, --strip-prefix and --variables require --file";
+    if (load->format != NULL || load->strip_prefix != NULL || load->variables != NULL ||
+        load->profile != NULL) {
+        return "--format, --profile, --strip-prefix and --variables require --file";
     }
     return n_args == 1 && !remote
                ? "specify a second PREFIX, --file FILE or --from-context CONTEXT"

@@ -2,12 +2,16 @@
  *
  * Queries all members concurrently (cli/doctor/sources.h, checkup.h) and prints one line
  * for each finding (checks.c). It changes nothing. */
+#include <inttypes.h>
 #include <string.h>
 
+#include "base/local_time.h"
 #include "cli/command.h"
 #include "cli/doctor/certificates.h"
 #include "cli/doctor/checkup.h"
+#include "cli/doctor/old_cluster.h"
 #include "cli/doctor/releases.h"
+#include "cli/doctor/restorable.h"
 #include "cli/print/print_ops.h"
 
 #define CHECKED "Checked: names and ports, TLS, authentication, leader, alarms, quota"
@@ -72,9 +76,27 @@ static void print_backups(struct printer *p, const struct sources *sources)
         const struct checkup *checkup = sources->items[i].answer;
 
         if (checkup != NULL && checkup->report != NULL &&
-            checkup->report->backup[0] != '\0' && !checkup->report->backup_fails) {
+            sources->items[i].replaced_by == NULL && checkup->report->backup[0] != '\0' &&
+            !checkup->report->backup_fails) {
             fprintf(p->out, "Backups of %s: %s.\n", sources->items[i].name,
                     checkup->report->backup);
+        }
+    }
+}
+
+static void print_recoveries(struct printer *p, const struct sources *sources)
+{
+    const struct source *source = sources_find_recovered(sources);
+
+    for (size_t i = 0; source != NULL && i < source->n_recoveries; i++) {
+        const Kvd__V1__Recovery *recovery = source->recoveries[i];
+        char when[LOCAL_TIME_TEXT];
+
+        if (wall_clock_ms() - recovery->at_ms < RECENT_RECOVERY_MS &&
+            local_time_text(recovery->at_ms, when)) {
+            fprintf(p->out, "Recovered at %s from %s with revision %" PRId64 ".\n", when,
+                    recovery->from_survivor ? "a survivor" : "a backup",
+                    recovery->revision);
         }
     }
 }
@@ -98,7 +120,9 @@ static void print_text(struct printer *p, const struct sources *sources,
         fprintf(p->out, "%s%s.\n", CHECKED,
                 count_without_report(sources) > 0 ? "" : REPORTED);
     }
+    print_recoveries(p, sources);
     print_backups(p, sources);
+    restorable_print(sources, p->out);
     fflush(p->out);
     print_without_report(sources);
 }
@@ -121,6 +145,28 @@ static void write_findings(struct json *j, const char *name,
     json_close_array(j);
 }
 
+static void write_recoveries(struct json *j, const struct sources *sources)
+{
+    const struct source *source = sources_find_recovered(sources);
+    char when[MOMENT_TEXT_MAX];
+
+    json_name(j, "recoveries");
+    json_open_array(j);
+    for (size_t i = 0; source != NULL && i < source->n_recoveries; i++) {
+        moment_text(source->recoveries[i]->at_ms, when);
+        json_open_object(j);
+        json_name(j, "at");
+        json_text(j, slice_str(when));
+        json_name(j, "from");
+        json_text(
+            j, slice_str(source->recoveries[i]->from_survivor ? "survivor" : "backup"));
+        json_name(j, "revision");
+        json_int(j, source->recoveries[i]->revision);
+        json_close_object(j);
+    }
+    json_close_array(j);
+}
+
 static void print_json(struct printer *p, const struct sources *sources,
                        const struct findings *findings)
 {
@@ -137,6 +183,8 @@ static void print_json(struct printer *p, const struct sources *sources,
         }
     }
     json_close_array(j);
+    write_recoveries(j, sources);
+    restorable_write_json(sources, j);
 }
 
 /* ---- the command ---- */
@@ -159,8 +207,9 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     sources_open(&sources, session, checkup_collect, NULL);
     checkup_evaluate(&sources, wall_clock_ms(), &findings);
+    old_cluster_check(&sources, session, &findings);
     certificates_check(&sources, session->renewal != NULL, &findings);
-    if (releases_judge(&sources, &findings, &why) != 0 &&
+    if (releases_check(&sources, &findings, &why) != 0 &&
         findings_count_problems(&findings) == 0) {
         fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);
     }
@@ -191,7 +240,9 @@ const struct command command_doctor = {
         "authentication, peer links, alarms, disks, stalls in the last day,\n"
         "clocks, quota, open files, versions and live configuration releases.\n"
         "Prints one line per finding, most severe first, with a recommended\n"
-        "action. It changes nothing.\n\n"
+        "action, and then the periods that the members' backups can restore. After\n"
+        "a recovery, it also looks for the old cluster at its former addresses.\n"
+        "It changes nothing.\n\n"
         "Exits with code 0 if no problem was found, 2 if no member responded, and\n"
         "1 otherwise. A warning, as for a cluster of two voters, does not change\n"
         "the exit code.\n\n"

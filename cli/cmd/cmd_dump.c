@@ -86,9 +86,8 @@ static int add_nested(struct load_pairs *counts, json_t *document, size_t prefix
     if (kv->value.len == 0 && key.ptr[key.len - 1] == '/') {
         return 0; /* a folder key, as Consul has them */
     }
-    if (nested_insert(counts, document,
-                      slice_of(key.ptr + prefix_len, key.len - prefix_len),
-                      api_slice(kv->value), err) == 0) {
+    if (nested_insert(counts, document, key, prefix_len, api_slice(kv->value), err) ==
+        0) {
         return 0;
     }
     shown = plain_text(key, 100);
@@ -188,8 +187,8 @@ const struct command command_dump = {
         "lease IDs, but no leases, history or users; for those, use kvctl\n"
         "snapshot save.\n\n"
         "--format yaml and --format json print the keys under PREFIX/ as a nested\n"
-        "document, in which db/port is db: {port: 5432}. They fail for binary data,\n"
-        "and for a key that is also a directory.\n\n"
+        "document, in which db/port is db: {port: 5432}. They fail for binary data.\n"
+        "A slash that cannot separate two levels stays in the name.\n\n"
         "Examples:\n"
         "  kvctl dump /app --format yaml > app.yaml\n"
         "  kvctl dump /app/ > app.json\n"

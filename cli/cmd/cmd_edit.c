@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/files/folder_swap.h"
 #include "cli/input.h"
 #include "cli/print/print_ops.h"
@@ -167,8 +168,8 @@ static int store(struct edit *edit, struct err *err)
     if (rc == 0) {
         print_put(&edit->session->printer, done->response_put);
     }
-    return rc == ERR_EXISTS ? err_prefix(err, rc, "the key changed while you edited it")
-                            : rc;
+    return rc == ERR_UNMET ? err_prefix(err, rc, "the key changed while you edited it")
+                           : rc;
 }
 
 static enum exit_code run(struct session *session, const void *values, const char **args,

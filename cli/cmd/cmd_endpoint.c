@@ -13,8 +13,8 @@
 #include "api/status.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/admin/health.h"
 #include "cli/admin/member.h"
-#include "cli/cmd/read_only.h"
 #include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/majority.h"
@@ -94,29 +94,6 @@ static int choose_endpoints(struct session *session,
 
 /* ---- endpoints of several clusters ---- */
 
-static void note_header(struct affiliation *out,
-                        const Etcdserverpb__ResponseHeader *header)
-{
-    if (header != NULL) {
-        *out = (struct affiliation){.cluster = header->cluster_id,
-                                    .member = header->member_id};
-    }
-}
-
-/* MemberList needs neither a quorum nor a permission. A failure leaves *out as it is. */
-static void ask_affiliation(struct session *session, struct client *client,
-                            struct affiliation *out)
-{
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    const Etcdserverpb__MemberListResponse *res;
-    struct err ignored;
-
-    if (client_call(client, &client_member_list, &request.base, &session->arena, &res,
-                    &ignored) == 0) {
-        note_header(out, res->header);
-    }
-}
-
 static bool is_listed(const struct endpoints *endpoints, const struct endpoint *endpoint)
 {
     for (size_t i = 0; i < endpoints->n; i++) {
@@ -146,7 +123,7 @@ static int choose_to_compare(struct session *session,
         if (!is_listed(out, &session->endpoints[i])) {
             struct client *client = session_client_of(session, &session->endpoints[i], 1);
 
-            ask_affiliation(session, client, &found);
+            health_ask_affiliation(client, &session->arena, &found);
             client_close(client);
         }
         if (found.cluster != 0 && found.cluster != out->listed_by) {
@@ -212,7 +189,7 @@ static enum exit_code run_status(struct session *session, const void *values,
                          err);
         if (rc == 0) {
             list[n++] = (struct endpoint_status){endpoints.list[i].text, res};
-            note_header(&endpoints.affiliations[i], res->header);
+            health_note_header(&endpoints.affiliations[i], res->header);
         } else {
             fprintf(stderr, "Failed to get the status of endpoint %s (%s)\n",
                     endpoints.list[i].text, err->text);
@@ -305,91 +282,6 @@ static int64_t now_ns(void)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
-static bool cannot_serve(const Etcdserverpb__StatusResponse *status)
-{
-    bool found = status->leader == 0;
-
-    for (size_t i = 0; i < status->n_errors; i++) {
-        enum refusal refusal = refusal_of(status->errors[i]);
-
-        found = found || refusal == REFUSAL_DISK_FULL || refusal == REFUSAL_LAGGING ||
-                refusal == REFUSAL_CORRUPT;
-    }
-    return found;
-}
-
-/* Fails with the member's own reasons if it cannot serve. A rejected request decides
- * nothing, because the user may lack the permission. */
-static int check_status(struct session *session, struct client *client,
-                        struct affiliation *affiliation, struct err *err)
-{
-    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const Etcdserverpb__StatusResponse *status;
-    int rc =
-        client_call(client, &client_status, &request.base, &session->arena, &status, err);
-
-    if (rc == 0) {
-        note_header(affiliation, status->header);
-    } else if (rc == ERR_REFUSED) {
-        ask_affiliation(session, client, affiliation);
-    }
-    if (rc != 0 || !cannot_serve(status)) {
-        return rc == ERR_REFUSED ? 0 : rc;
-    }
-    err_set(err, ERR_REFUSED, "%s",
-            status->n_errors > 0 ? status->errors[0] : "no leader");
-    for (size_t i = 1; i < status->n_errors; i++) {
-        size_t len = strlen(err->text);
-
-        snprintf(err->text + len, sizeof(err->text) - len, "; %s", status->errors[i]);
-    }
-    return err->code;
-}
-
-/* A linearizable read of any key needs a quorum; permission denied is an answer, too.
- * Then the alarms, of which none may be raised. */
-static int check_health(struct session *session, struct client *client,
-                        struct affiliation *affiliation, struct err *err)
-{
-    Etcdserverpb__RangeRequest read = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__AlarmRequest alarms = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    const Etcdserverpb__RangeResponse *found;
-    const Etcdserverpb__AlarmResponse *raised;
-    int rc;
-
-    read.key = api_bytes(slice_str("health"));
-    rc = check_status(session, client, affiliation, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = client_call(client, &client_range, &read.base, &session->arena, &found, err);
-    if (rc == ERR_REFUSED && client_status_code(client) == GRPC_PERMISSION_DENIED) {
-        return 0;
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    alarms.memberid = ALARM_MEMBER_READ_ONLY;
-    rc = client_call(client, &client_alarm, &alarms.base, &session->arena, &raised, err);
-    if (rc == ERR_REFUSED && (client_status_code(client) == GRPC_PERMISSION_DENIED ||
-                              client_status_code(client) == GRPC_UNIMPLEMENTED)) {
-        return 0;
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    if (raised->n_alarms > 0 && alarm_is_read_only(raised->alarms[0])) {
-        return err_set(err, ERR_REFUSED, "the cluster is read-only after a cutover");
-    }
-    if (raised->n_alarms > 0) {
-        return err_set(err, ERR_REFUSED, "active alarm: %s",
-                       raised->alarms[0]->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE
-                           ? "NOSPACE"
-                           : "CORRUPT");
-    }
-    return 0;
-}
-
 static enum exit_code run_health(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
@@ -409,7 +301,7 @@ static enum exit_code run_health(struct session *session, const void *values,
         int64_t start_ns = now_ns();
         struct slice why;
 
-        rc = check_health(session, client, &endpoints.affiliations[i], err);
+        rc = health_check(client, &session->arena, &endpoints.affiliations[i], err);
         why = rc != 0
                   ? arena_dup(&session->arena, slice_of(err->text, strlen(err->text) + 1))
                   : slice_of("", 1);
@@ -573,7 +465,7 @@ static enum exit_code run_hashkv(struct session *session, const void *values,
         rc = ask_hash(session, &endpoints.list[i], &request, &list[n].res, err);
         if (rc == 0) {
             request.revision = list[n].res->hash_revision;
-            note_header(&endpoints.affiliations[i], list[n].res->header);
+            health_note_header(&endpoints.affiliations[i], list[n].res->header);
             list[n++].endpoint = endpoints.list[i].text;
         } else {
             fprintf(stderr, "Failed to get the hash of endpoint %s (%s)\n",

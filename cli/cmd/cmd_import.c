@@ -330,9 +330,9 @@ static enum exit_code prepare(struct import *import, bool *release, struct err *
 int import_validate(struct session *session, const struct import_options *options,
                     const struct tree *tree, const char *directory, struct err *err)
 {
-    bool render = options->strict || options->dry_run;
-    int rc = validate_tree(render ? session_client(session) : NULL, tree, options->strict,
-                           err);
+    int rc = check_sizes(tree, err) == EXIT_OK
+                 ? validate_tree(session_client(session), tree, options->strict, err)
+                 : ERR_INVALID;
 
     return rc == 0 && options->check != NULL
                ? validate_command(tree, directory, options->check, err)
@@ -465,9 +465,9 @@ const struct command command_import = {
         "accept is rejected before anything is written.\n\n"
         "Malformed .json, .yaml, .yml and .kvt files, repeated keys, unknown YAML\n"
         "aliases and editor leftovers (such as *~, *.swp and *.orig) cause a\n"
-        "warning. With --strict, or if --check fails, nothing is stored and the\n"
-        "exit code is 3. --strict and --dry-run also render templates with the\n"
-        "current keys. --dry-run checks the request size limit and quotas. A\n"
+        "warning. So do files that hosts would reject, such as a template with a\n"
+        "missing key. With --strict, or if --check fails, nothing is stored and the\n"
+        "exit code is 3. --dry-run checks the request size limit and quotas. A\n"
         "template filter such as | toJSON is always an error.\n\n"
         "Examples:\n"
         "  kvctl import conf/ --prefix /app --prune\n"

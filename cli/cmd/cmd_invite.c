@@ -25,6 +25,7 @@ struct invite_options {
     const char *revoke;
     int64_t ttl_ms;
     bool list;
+    bool dry_run;
 };
 
 /* ---- listing and revoking ---- */
@@ -281,6 +282,38 @@ static int invite(struct session *session, const struct invite_options *options,
     return rc;
 }
 
+/* Listing needs the same role as inviting, and a managed cluster. */
+static int preview(struct session *session, const struct invite_options *options,
+                   struct err *err)
+{
+    struct printer *p = &session->printer;
+    Kvd__V1__ListTrustResponse *list;
+    uint64_t id = 0;
+    int rc = trust_list(session, &list, err);
+
+    if (rc == 0 && options->replace != NULL) {
+        rc = find_replaced(session, options->replace, &id, err);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (print_json_open(p, list->header)) {
+        trust_json_text(&p->json, "kind", options->user != NULL ? "user" : "member");
+        if (id != 0) {
+            json_id(&p->json, "replace", "replace_hex", id);
+        }
+        print_json_close(p);
+    } else if (id != 0) {
+        fprintf(p->out,
+                "would invite the successor of member %" PRIx64
+                ", which must not be running when that joins\n",
+                id);
+    } else {
+        fprintf(p->out, "would invite a %s\n", options->user != NULL ? "user" : "member");
+    }
+    return 0;
+}
+
 static const char *find_fault(const struct invite_options *options)
 {
     bool creates = !options->list && options->revoke == NULL;
@@ -299,6 +332,9 @@ static const char *find_fault(const struct invite_options *options)
     }
     if (options->ttl_ms >= 0 && !creates) {
         return "--ttl applies only to a new invitation";
+    }
+    if (options->dry_run && !creates) {
+        return "--dry-run applies only to a new invitation";
     }
     if (options->ttl_ms == 0 || options->ttl_ms > (int64_t)LIMIT_INVITATION_S * 1000) {
         return "--ttl must be from 1s to 720h";
@@ -321,6 +357,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (options->revoke != NULL) {
         return exit_code_of(revoke_one(session, options->revoke, err));
     }
+    if (options->dry_run) {
+        return exit_code_of(preview(session, options, err));
+    }
     return exit_code_of(invite(session, options, err));
 }
 
@@ -333,6 +372,8 @@ static const struct option_spec specs[] = {
      "invite the successor of a failed member"},
     {"ttl", 0, OPTION_DURATION, FIELD(ttl_ms), "TIME",
      "how long the token is valid (default: 1h)"},
+    {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
+     "check the request, and create no invitation"},
     {"list", 0, OPTION_FLAG, FIELD(list), NULL, "list the invitations"},
     {"revoke", 0, OPTION_TEXT, FIELD(revoke), "ID",
      "revoke an unused invitation, given its ID or token"},

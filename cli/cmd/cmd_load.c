@@ -6,36 +6,31 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/cmd/load_prune.h"
 #include "cli/command.h"
 #include "cli/history/recover.h"
 #include "cli/load/formats.h"
-#include "cli/pages.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/progress.h"
 #include "cli/print/quote.h"
 
-struct options {
-    struct load_options file;
-    const char *leased;
-    bool overwrite;
-    bool skip_existing;
-    bool dry_run;
-    bool ignore_releases;
-};
-
-#define FIELD(name) offsetof(struct options, name)
+#define FIELD(name) offsetof(struct load_command, name)
 
 static const struct option_spec specs[] = {
     {"format", 0, OPTION_TEXT, FIELD(file.format), "NAME",
      LOAD_FORMAT_NAMES " (default: detected)"},
     {"variables", 0, OPTION_TEXT, FIELD(file.variables), "MODE",
      "literal: store ${NAME} in a .env file as written; expand: substitute it"},
+    {"profile", 0, OPTION_TEXT, FIELD(file.profile), "NAMES",
+     "active Spring profiles, separated by commas, for a file with several documents"},
     {"prefix", 0, OPTION_TEXT, FIELD(file.prefix), "PREFIX",
      "store each key under PREFIX/; required except for dumps and exports"},
     {"strip-prefix", 0, OPTION_TEXT, FIELD(file.strip_prefix), "PREFIX",
      "first remove this prefix from each key"},
     {"overwrite", 0, OPTION_FLAG, FIELD(overwrite), NULL,
      "replace keys that have another value"},
+    {"prune", 0, OPTION_FLAG, FIELD(prune), NULL,
+     "make PREFIX/ equal to the file: overwrite keys, and delete those that it lacks"},
     {"skip-existing", 0, OPTION_FLAG, FIELD(skip_existing), NULL,
      "keep keys that have another value"},
     {"leased-keys", 0, OPTION_TEXT, FIELD(leased), "MODE",
@@ -61,7 +56,7 @@ static const struct {
 
 struct job {
     struct session *session;
-    const struct options *options;
+    const struct load_command *options;
     struct recover recover;
     struct recover_key *keys;
     size_t n;
@@ -199,10 +194,28 @@ static enum exit_code store(struct job *job, struct err *err)
     return check_complete(job, err);
 }
 
-static enum exit_code store_pairs(struct session *session, const struct options *options,
+static struct recover_key key_of(const struct load_pair *pair)
+{
+    return (struct recover_key){kvd_bytes_of(pair->key.ptr, pair->key.len),
+                                kvd_bytes_of(pair->value.ptr, pair->value.len),
+                                pair->lease};
+}
+
+static void drop_leases(struct load_pairs *pairs)
+{
+    for (size_t i = 0; i < pairs->n; i++) {
+        struct recover_key key = key_of(&pairs->items[i]);
+
+        if (!recover_is_lock_entry(&key)) {
+            pairs->items[i].lease = 0;
+        }
+    }
+}
+
+static enum exit_code store_pairs(struct session *session,
+                                  const struct load_command *options,
                                   const struct load_pairs *pairs, struct err *err)
 {
-    bool permanent = options->leased != NULL && strcmp(options->leased, "permanent") == 0;
     struct job job = {.session = session,
                       .options = options,
                       .recover = {.overwrite = options->overwrite,
@@ -214,15 +227,7 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     enum exit_code code;
 
     for (size_t i = 0; i < pairs->n; i++) {
-        const struct load_pair *pair = &pairs->items[i];
-        struct recover_key *key = &job.keys[i];
-
-        *key = (struct recover_key){kvd_bytes_of(pair->key.ptr, pair->key.len),
-                                    kvd_bytes_of(pair->value.ptr, pair->value.len),
-                                    pair->lease};
-        if (permanent && !recover_is_lock_entry(key)) {
-            key->lease = 0;
-        }
+        job.keys[i] = key_of(&pairs->items[i]);
     }
     code = store(&job, err);
     fflush(session->printer.out);
@@ -231,79 +236,19 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     return code;
 }
 
-/* The directory of the outermost list that holds the pair, or nothing. */
-static struct slice list_of(const struct load_pair *pair)
+static const char *usage_error(const struct load_command *options)
 {
-    return slice_of(pair->key.ptr, pair->in_list > 0 && pair->in_list < pair->key.len
-                                       ? pair->key.len - pair->in_list
-                                       : 0);
-}
+    const char *prefix = options->file.prefix;
 
-/* Warns once for each list under which the cluster has a key that the file lacks. The
- * pairs are sorted, so a pair of that list is next to the place of the key. */
-static void warn_if_stale(struct load_pairs *pairs, struct slice key, size_t *next,
-                          struct slice *warned)
-{
-    while (*next < pairs->n && slice_cmp(pairs->items[*next].key, key) < 0) {
-        ++*next;
-    }
-    if (*next < pairs->n && slice_eq(pairs->items[*next].key, key)) {
-        return;
-    }
-    for (size_t i = *next - (*next > 0); i <= *next && i < pairs->n; i++) {
-        struct slice list = list_of(&pairs->items[i]);
-
-        if (list.len > 0 && slice_starts_with(key, list) && !slice_eq(list, *warned)) {
-            char *name = plain_text(key, 100);
-            char *text = mem_printf(
-                "%s is not in this list but stays in the cluster; list "
-                "such keys with kvctl diff --file, and remove them with kvctl del",
-                name);
-
-            *warned = list;
-            pairs->line = pairs->items[i].line;
-            load_warn(pairs, text);
-            free(text);
-            free(name);
-        }
-    }
-}
-
-/* Reads the keys from the first list to the last, if the user may. */
-static int check_lists(struct session *session, struct load_pairs *pairs, struct err *err)
-{
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    struct slice first = {0}, last = {0}, warned = {0};
-    const Etcdserverpb__RangeResponse *page;
-    struct pages pages;
-    size_t next = 0;
-    int rc;
-
-    for (size_t i = 0; i < pairs->n; i++) {
-        last = list_of(&pairs->items[i]).len > 0 ? list_of(&pairs->items[i]) : last;
-        first = first.len > 0 ? first : last;
-    }
-    if (first.len == 0) {
-        return 0;
-    }
-    request.key = api_bytes(first);
-    request.range_end = key_range_of_prefix(last, &session->arena).range_end;
-    request.keys_only = true;
-    pages_open(&pages, session_client(session), &request);
-    while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
-        for (size_t i = 0; i < page->n_kvs; i++) {
-            warn_if_stale(pairs, api_slice(page->kvs[i]->key), &next, &warned);
-        }
-    }
-    pages_close(&pages);
-    return rc == ERR_REFUSED ? 0 : rc;
-}
-
-static const char *usage_error(const struct options *options)
-{
     if (options->leased != NULL && strcmp(options->leased, "skip") != 0 &&
         strcmp(options->leased, "permanent") != 0) {
         return "--leased-keys: expected skip or permanent";
+    }
+    if (options->prune && (prefix == NULL || prefix[strspn(prefix, "/")] == '\0')) {
+        return "--prune needs a --prefix other than /";
+    }
+    if (options->prune && options->skip_existing) {
+        return "--prune and --skip-existing are mutually exclusive";
     }
     return options->overwrite && options->skip_existing
                ? "--overwrite and --skip-existing are mutually exclusive"
@@ -313,17 +258,29 @@ static const char *usage_error(const struct options *options)
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
-    const struct options *options = values;
+    const struct load_command *options = values;
     const char *problem = usage_error(options);
+    struct load_options file = options->file;
     struct load_pairs pairs;
     enum exit_code code;
 
     if (problem != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
     }
-    code = load_read(&pairs, args[0], &options->file, err);
-    code = code == EXIT_OK ? exit_code_of(check_lists(session, &pairs, err)) : code;
-    code = code == EXIT_OK ? store_pairs(session, options, &pairs, err) : code;
+    file.warn_losses = true;
+    code = load_read(&pairs, args[0], &file, err);
+    if (code == EXIT_OK && options->leased != NULL &&
+        strcmp(options->leased, "permanent") == 0) {
+        drop_leases(&pairs);
+    }
+    if (code == EXIT_OK && options->prune) {
+        code = load_prune(session, options, &pairs, err);
+    } else if (code == EXIT_OK) {
+        code = exit_code_of(load_warn_leftovers(session, options, &pairs, err));
+        if (code == EXIT_OK) {
+            code = store_pairs(session, options, &pairs, err);
+        }
+    }
     load_pairs_close(&pairs);
     return code;
 }
@@ -337,7 +294,10 @@ const struct command command_load = {
         "Reads the output of kvctl dump, kvctl get -w json, etcdctl get -w json or\n"
         "consul kv export, a .env or Java properties file, or nested YAML or JSON,\n"
         "in which db: {port: 5432} is the key db/port. If FILE is -, it reads\n"
-        "stdin. Keys that are not in the file are never deleted.\n\n"
+        "stdin. JSON may have comments. The documents of a YAML or properties file\n"
+        "are merged as in Spring Boot.\n\n"
+        "Only --prune deletes keys that are not in the file. It never changes a key\n"
+        "that has a lease, such as a lock.\n\n"
         "The whole file is checked first. Nothing is written if it is malformed\n"
         "(exit code 3), or if a key has another value or needs a lease that does\n"
         "not exist (exit code 4). Lock and election entries are always skipped.\n\n"
@@ -350,12 +310,13 @@ const struct command command_load = {
         "does not check write permission.\n\n"
         "Examples:\n"
         "  kvctl load .env --prefix /app --dry-run\n"
+        "  kvctl load application.yml --prefix /app --profile prod --prune\n"
         "  consul kv export app/ | kvctl load - --prefix /\n"
         "  kvctl load flags.json --strip-prefix /flags/eu/ --prefix /flags/us\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
-    .options_size = sizeof(struct options),
+    .options_size = sizeof(struct load_command),
     .args_min = 1,
     .args_max = 1,
     .run = run,

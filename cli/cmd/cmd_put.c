@@ -10,6 +10,7 @@
 #include "cli/cmd/fence_option.h"
 #include "cli/cmd/lease_grant.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/input.h"
 #include "cli/requests.h"
 
@@ -159,7 +160,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         put.fence = conditions.fence;
         rc = put_plain(session, &put, err);
     }
-    if (ttl_s > 0 && put.lease != 0 && (rc == ERR_EXISTS || rc == ERR_REFUSED)) {
+    if (ttl_s > 0 && put.lease != 0 && (rc == ERR_UNMET || rc == ERR_REFUSED)) {
         revoke_unused(session, put.lease);
     }
     return fence_exit_code(rc, err);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/release/report.h"
 #include "cli/release/retention.h"
 #include "cli/release/switching.h"
@@ -27,14 +28,14 @@ static int check(const struct retention *retention, const char *prefix, const ch
             prefix);
     }
     if (catalog_is_live(&retention->catalog.pointers, info->id)) {
-        return err_set(err, ERR_EXISTS,
+        return err_set(err, ERR_UNSAFE,
                        "%s is live; first run kvctl release switch or kvctl release "
                        "rollback",
                        id);
     }
     return use == NULL || force
                ? 0
-               : err_set(err, ERR_EXISTS, "%s is %s; --force deletes it anyway", id, use);
+               : err_set(err, ERR_UNSAFE, "%s is %s; --force deletes it anyway", id, use);
 }
 
 static int delete_all(struct session *session, const struct catalog *catalog,
@@ -56,7 +57,7 @@ static int delete_all(struct session *session, const struct catalog *catalog,
                               catalog_get(catalog, slice_str(ids[i]))->prefix,
                               catalog->pointers.revision, &done, err);
         if (rc == 0 && !done) {
-            rc = err_set(err, ERR_EXISTS,
+            rc = err_set(err, ERR_CONFLICT,
                          "another client switched releases, so %s was not deleted", id);
         } else if (rc == 0 && j != NULL) {
             report_json_text(j, slice_str(ids[i]));

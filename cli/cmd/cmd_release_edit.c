@@ -27,6 +27,7 @@ static const struct option_spec specs[] = {
     {"release-id", 0, OPTION_TEXT, IMPORT_FIELD(release_id), "ID",
      "ID of the new release (default: derived from the time)"},
     IMPORT_SPECS,
+    {"strict", 0, OPTION_FLAG, IMPORT_FIELD(strict), NULL, VALIDATE_STRICT_HELP},
     {"yes", 0, OPTION_FLAG, offsetof(struct edit_options, yes), NULL,
      "do not ask for confirmation on a terminal"},
 };
@@ -154,7 +155,8 @@ static int edit_once(struct edit *edit, struct tree *tree, struct err *err)
         struct file_source files;
 
         file_source_folder(&files, tree);
-        rc = validate_templates(&files, err);
+        rc = validate_release(session_client(edit->session), &files, edit->import.strict,
+                              err);
     }
     if (rc == 0 && edit->import.check != NULL) {
         rc = validate_command(tree, edit->staging.files, edit->import.check, err);

@@ -101,6 +101,18 @@ static struct release_switch *all_switches(const struct release_pointers *pointe
     return all;
 }
 
+/* recover --exact also deletes the records of the switches that it reverts. */
+static struct slice message_of(const struct release_pointers *pointers,
+                               const struct release_switch *done)
+{
+    if (!is_recorded(pointers, done->rev) &&
+        slice_eq(done->steps[0].from, done->steps[0].to)) {
+        return slice_str(
+            "(written directly or by kvctl recover; switches may be missing)");
+    }
+    return done->message;
+}
+
 static void json_switch(struct json *j, const struct release_switch *done,
                         const struct last_writer *writer)
 {
@@ -155,7 +167,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         } else {
             report_add_writer(&rows, &by);
             report_add(&rows, steps_text(&all[i]));
-            rows_add(&rows, all[i].message);
+            rows_add(&rows, message_of(&pointers, &all[i]));
         }
     }
     rows_close(&rows);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "cli/cmd/import_run.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/release/staging.h"
 #include "cli/release/switching.h"
 #include "cli/source_option.h"
@@ -40,10 +41,10 @@ static int fetch(struct client *client, const char *prefix, const char *name,
     if (catalog_find_rollback(&catalog.pointers, info->id) != NULL) {
         char *id = switching_id_text(info->id);
 
-        err_set(err, ERR_EXISTS,
+        err_set(err, ERR_UNSAFE,
                 "%s was rolled back; activate it again there before you promote it", id);
         free(id);
-        return ERR_EXISTS;
+        return ERR_UNSAFE;
     }
     if (import->release_id == NULL) {
         import->release_id = slice_text(info->id, arena);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/print/print_ops.h"
 #include "cli/release/hosts.h"
 #include "cli/release/report.h"
@@ -57,7 +58,7 @@ static struct uses count_uses(const struct hosts *hosts)
     return uses;
 }
 
-/* Verifies the assigned releases. Returns ERR_EXISTS if one is damaged. */
+/* Verifies the assigned releases. Returns ERR_DAMAGED if one is damaged. */
 static int verify_uses(struct session *session, const struct hosts *hosts,
                        struct uses *uses, struct err *err)
 {
@@ -69,7 +70,7 @@ static int verify_uses(struct session *session, const struct hosts *hosts,
         int rc = verify_id(session_client(session), &hosts->pointers, used->id,
                            &session->arena, &why);
 
-        used->damaged = rc == ERR_EXISTS;
+        used->damaged = rc == ERR_DAMAGED;
         used->verified = rc == 0 || used->damaged;
         if (used->damaged) {
             report_append(&used->who, "damaged", slice_str(""));
@@ -221,7 +222,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         print_text(session, &hosts, &uses);
     }
     for (size_t i = 0; i < hosts.n; i++) {
-        if (hosts.items[i].connected && host_answer(&hosts.items[i]) == HOST_REJECTED) {
+        if (hosts.items[i].connected && !host_is_current(&hosts.items[i])) {
             code = EXIT_HOST;
         }
     }
@@ -238,9 +239,10 @@ const struct command command_release_status = {
                "for each host that is not running its assigned release: its check\n"
                "rejected the release, its program failed, or it has not reported for a\n"
                "minute. Hosts report their status through kvctl reload.\n\n"
-               "Exits with code 8 if a reachable host did not apply its release, and\n"
-               "otherwise with code 4 if files of an assigned release were changed or\n"
-               "deleted.\n\n"
+               "Exits with code 8 if a reachable host has not installed its release or\n"
+               "the latest values of its templates, or has local edits. Otherwise it\n"
+               "exits with code 4 if files of an assigned release were changed or\n"
+               "deleted. Unreachable hosts do not affect the exit code.\n\n"
                "Example:\n"
                "  kvctl release status /app\n",
     .args_min = 1,

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
@@ -20,6 +21,7 @@ struct switch_options {
     const char *to;
     const char *message;
     int64_t wait_ms; /* for hosts; 0: do not wait */
+    bool strict;
 };
 
 #define FIELD(name) offsetof(struct switch_options, name)
@@ -70,7 +72,7 @@ static int check_full_id(const struct catalog *catalog, const char *prefix,
     }
     id = switching_id_text(info->id);
     message = quote_unless_plain(back->message);
-    rc = err_set(err, ERR_EXISTS,
+    rc = err_set(err, ERR_UNSAFE,
                  "%s matches %s, which was rolled back%s%s; to activate it again, give "
                  "its full ID: kvctl release switch %s %s",
                  name, id, *message != '\0' ? ": " : "", message, prefix, id);
@@ -87,7 +89,8 @@ static bool exceeds_quota(int rc, const struct err *err)
 
 /* info NULL: no release. A quota accepts a transaction that does not grow the prefix. */
 static int send(struct session *session, const struct catalog *catalog,
-                const struct release_info *info, struct switching *plan, struct err *err)
+                const struct release_info *info, struct switching *plan, bool strict,
+                struct err *err)
 {
     bool shrunk = false;
     int64_t revision = 0;
@@ -97,7 +100,7 @@ static int send(struct session *session, const struct catalog *catalog,
     if (info != NULL) {
         file_source_release(&files, catalog->client, info->prefix, slice_of(NULL, 0),
                             catalog->pointers.revision);
-        rc = validate_templates(&files, err);
+        rc = validate_release(catalog->client, &files, strict, err);
         if (rc != 0) {
             return rc;
         }
@@ -196,7 +199,7 @@ static enum exit_code run_switch(struct session *session, const void *values,
                             slice_str(options->message != NULL ? options->message : ""),
                             &session->arena, err);
     }
-    rc = rc == 0 ? send(session, &catalog, info, &plan, err) : rc;
+    rc = rc == 0 ? send(session, &catalog, info, &plan, options->strict, err) : rc;
     if (rc == 0 && info != NULL && options->to != NULL) {
         hosts_warn_no_match(session, args[0], options->to);
     }
@@ -209,6 +212,7 @@ static const struct option_spec switch_specs[] = {
      "activate only on one host, a label or a percentage (10%)"},
     {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
      "reason for the switch, shown by release log"},
+    {"strict", 0, OPTION_FLAG, FIELD(strict), NULL, VALIDATE_STRICT_HELP},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
 };
 
@@ -291,8 +295,8 @@ static int find_target(const struct catalog *catalog, const char *prefix,
         rc = verify_release(catalog->client, &catalog->pointers, target.info, arena,
                             &to->sum, err);
     }
-    if (rc == ERR_EXISTS || (rc == 0 && !rollback_is_intact(&target, to->sum))) {
-        rc = err_set(err, ERR_EXISTS,
+    if (rc == ERR_DAMAGED || (rc == 0 && !rollback_is_intact(&target, to->sum))) {
+        rc = err_set(err, ERR_DAMAGED,
                      "the files of %s were changed after it was live; nothing was "
                      "switched. Import the original files, or choose a release with "
                      "kvctl release switch %s ID",
@@ -302,9 +306,11 @@ static int find_target(const struct catalog *catalog, const char *prefix,
     return rc;
 }
 
-static int roll_back(struct session *session, const char *prefix, const char *message,
-                     struct switching *plan, struct err *err)
+static int roll_back(struct session *session, const char *prefix,
+                     const struct switch_options *options, struct switching *plan,
+                     struct err *err)
 {
+    const char *message = options->message != NULL ? options->message : "";
     const struct release_pointer *last;
     const struct release_pointer *all;
     const struct release_info *info = NULL;
@@ -330,7 +336,7 @@ static int roll_back(struct session *session, const char *prefix, const char *me
     }
     switching_plan_rollback(plan, &catalog.pointers, last->name, to, slice_str(message),
                             &session->arena);
-    return send(session, &catalog, info, plan, err);
+    return send(session, &catalog, info, plan, options->strict, err);
 }
 
 static enum exit_code run_rollback(struct session *session, const void *values,
@@ -344,8 +350,7 @@ static enum exit_code run_rollback(struct session *session, const void *values,
     if (switching_check_message(options->message, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = roll_back(session, args[0], options->message != NULL ? options->message : "",
-                   &plan, err);
+    rc = roll_back(session, args[0], options, &plan, err);
     return rc == 0 ? wait_for_hosts(session, args[0], &plan, options->wait_ms, err)
                    : exit_code_of(rc);
 }
@@ -353,6 +358,7 @@ static enum exit_code run_rollback(struct session *session, const void *values,
 static const struct option_spec rollback_specs[] = {
     {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
      "reason for the rollback, shown if the same files are imported again"},
+    {"strict", 0, OPTION_FLAG, FIELD(strict), NULL, VALIDATE_STRICT_HELP},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
 };
 
@@ -365,8 +371,9 @@ const struct command command_release_rollback = {
                "release that was rolled back is never reactivated automatically:\n"
                "importing the same files is rejected until they change or you run kvctl\n"
                "release switch. The command fails if the files of the earlier release\n"
-               "are no longer the ones that the hosts ran. If a quota is full, older\n"
-               "records of the release log make room for the rollback.\n\n"
+               "are no longer the ones that the hosts ran. It works when the database\n"
+               "is full. If a prefix quota is full, older records of the release log\n"
+               "make room for the rollback.\n\n"
                "Example:\n"
                "  kvctl release rollback /app --message \"fails on web-3\"\n",
     .specs = rollback_specs,

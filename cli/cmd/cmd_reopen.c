@@ -1,5 +1,5 @@
 /* kvctl reopen: ends the read-only state of a cutover's source. */
-#include "cli/cmd/read_only.h"
+#include "cli/admin/read_only.h"
 #include "cli/command.h"
 #include "cli/input.h"
 

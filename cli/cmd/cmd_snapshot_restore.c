@@ -1,34 +1,18 @@
-/* kvctl snapshot restore: creates the data directory for a member of a new cluster.
- *
- * Selects the files needed to reach the recovery target, copies the backup (through a
- * command, if one is given) and verifies its checksum. node/offline/restore.h does the
- * rest. An etcd snapshot is converted instead of copied. */
-#include <errno.h>
-#include <fcntl.h>
+/* kvctl snapshot restore: creates the data directory for a member of a new cluster. */
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "api/cluster_version.h"
-#include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "cli/cmd/etcd_file.h"
 #include "cli/command.h"
 #include "cli/history/moment.h"
+#include "cli/history/restore_files.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
-#include "node/backup/backup_check.h"
 #include "node/backup/backup_folders.h"
-#include "node/backup/backup_pipe.h"
-#include "node/backup/backup_plan.h"
-#include "node/offline/restore.h"
 
-#define DAMAGED_MAX 32 /* files to skip before giving up */
-#define KEYS_SHOWN  100
+#define KEYS_SHOWN 100
 
 struct options {
     struct restore_options restore;
@@ -81,136 +65,6 @@ static const struct option_spec specs[] = {
 #define NO_BUMP INT64_MIN
 
 static const struct options defaults = {.restore = {.bump = NO_BUMP}};
-
-#define WRITE_OUT (8 * MIB)
-
-static int copy(int from, int to, const char *path, struct err *err)
-{
-    uint8_t *bytes = mem_alloc(MIB);
-    uint64_t written = 0;
-    ssize_t n = 1;
-    int rc = 0;
-
-    while (rc == 0 && n != 0) {
-        n = read(from, bytes, MIB);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            rc = err_set(err, ERR_IO, "read %s: %s", path, strerror(errno));
-        }
-        for (ssize_t done = 0, one; rc == 0 && done < n; done += one) {
-            one = write(to, bytes + done, (size_t)(n - done));
-            if (one < 0 && errno != EINTR) {
-                rc = err_set(err, ERR_IO, "copy %s: %s", path, strerror(errno));
-            }
-            one = one < 0 ? 0 : one;
-        }
-        written += n > 0 ? (uint64_t)n : 0;
-        if (written >= WRITE_OUT) { /* start writeback early */
-            sync_file_range(to, 0, 0, SYNC_FILE_RANGE_WRITE);
-            written = 0;
-        }
-    }
-    free(bytes);
-    return rc;
-}
-
-static int copy_through(const char *command, int from, int to, const char *path,
-                        struct err *err)
-{
-    struct backup_pipe pipe;
-    struct err why;
-    sigset_t mask;
-    int end;
-    int rc;
-
-    if (command == NULL) {
-        return copy(from, to, path, err);
-    }
-    pthread_sigmask(SIG_SETMASK, NULL, &mask);
-    rc = backup_pipe_open(&pipe, command, from, -1, &mask, &end, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = copy(end, to, path, err);
-    close(end);
-    if (backup_pipe_close(&pipe, &why) != 0 && rc == 0) {
-        *err = why;
-        rc = why.code;
-    }
-    return rc;
-}
-
-/* The verification of a file, which runs concurrently with its copy. */
-struct checking {
-    int fd;
-    const char *path;
-    struct backup_about *about;
-    struct err err;
-    int rc;
-};
-
-static void *check(void *arg)
-{
-    struct checking *checking = arg;
-
-    checking->rc =
-        backup_check(checking->fd, checking->path, checking->about, &checking->err);
-    return NULL;
-}
-
-/* The output of a command can be verified only after the copy. An etcd snapshot is
- * verified later. */
-static int copy_and_check(const char *command, int from, int to, const char *path,
-                          struct backup_about *about, struct err *err)
-{
-    struct checking checking = {
-        .fd = command == NULL ? from : to, .path = path, .about = about};
-    pthread_t thread;
-    bool concurrent =
-        command == NULL && pthread_create(&thread, NULL, check, &checking) == 0;
-    int rc = copy_through(command, from, to, path, err);
-
-    if (concurrent) {
-        pthread_join(thread, NULL);
-    } else if (rc == 0 && !etcd_snapshot_detect(to)) {
-        check(&checking);
-    }
-    if (checking.rc != 0 && rc == 0) {
-        *err = checking.err;
-        rc = checking.rc;
-    }
-    return rc;
-}
-
-/* Copies a kvd backup to the target and checks it. For an etcd snapshot, sets *etcd to a
- * descriptor of it instead, which the caller closes. */
-static int fetch(const char *path, const char *command, const char *target,
-                 struct backup_about *about, int *etcd, struct err *err)
-{
-    int from = open(path, O_RDONLY | O_CLOEXEC);
-    int to;
-    int rc;
-
-    if (from < 0) {
-        return err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
-    }
-    if (command == NULL && etcd_snapshot_detect(from)) {
-        *etcd = from;
-        return 0;
-    }
-    to = open(target, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    rc = to >= 0 ? copy_and_check(command, from, to, path, about, err)
-                 : err_set(err, ERR_IO, "create %s: %s", target, strerror(errno));
-    if (rc == 0 && etcd_snapshot_detect(to)) {
-        *etcd = to;
-    } else if (to >= 0) {
-        close(to);
-    }
-    close(from);
-    return rc;
-}
 
 static void report_member(const struct options *options,
                           const struct restore_result *result)
@@ -295,229 +149,58 @@ static void warn_if_behind(const struct options *options, int64_t restored)
     }
 }
 
-static int finish_etcd(struct session *session, const struct options *options,
-                       struct restore *restore, int fd, const char *path, struct err *err)
+static void report_etcd(struct session *session, const struct options *options,
+                        const struct restore_outcome *outcome)
 {
-    const struct etcd_snapshot snapshot = etcd_file(fd, path, options->skip_hash_check);
-    struct etcd_contents contents;
-    const struct kv_imported *state = &contents.state;
-    struct restore_result result;
-    int rc = restore_finish_etcd(restore, &snapshot, &contents, &result, err);
+    const struct kv_imported *state = &outcome->etcd->state;
 
-    if (rc != 0) {
-        return rc;
-    }
     fprintf(session->printer.out,
             "Restored revision %" PRId64 " of an etcd snapshot, %" PRIu64
             " keys, into %s\n",
-            state->revision, state->keys, result.data_dir);
+            state->revision, state->keys, outcome->result.data_dir);
     fprintf(stderr, "Leases: %zu. Users: %zu. Roles: %zu. Authentication is %s.\n",
             state->leases, state->users, state->roles,
             state->auth_enabled ? "enabled" : "disabled");
-    report_member(options, &result);
-    return 0;
+    report_member(options, &outcome->result);
 }
 
-/* ---- planning ---- */
+struct reporter {
+    struct session *session;
+    const struct options *options;
+};
 
-/* A directory may hold piped and plain files. A file named by the user always gets the
- * given command. */
-static int choose_pipe(const struct backup_plan *from, const char *given,
-                       const char **command, struct err *err)
+static void on_restored(void *owner, const struct restore_outcome *outcome)
 {
-    bool piped = backup_name_is_piped(from->state);
+    const struct reporter *to = owner;
+    const struct backup_plan *plan = outcome->plan;
 
-    *command = piped || from->name.index == 0 ? given : NULL;
-    return !piped || given != NULL
-               ? 0
-               : err_set(err, ERR_INVALID,
-                         "%s was written through kvd's --backup-pipe; specify the "
-                         "reverse command, such as --pipe \"age -d -i key\"",
-                         from->state);
+    if (outcome->etcd != NULL) {
+        report_etcd(to->session, to->options, outcome);
+        return;
+    }
+    report(to->session, to->options, &outcome->about, &outcome->result);
+    if (to->options->restore.bump == NO_BUMP && plan->joins == 0) {
+        warn_if_behind(to->options, outcome->result.revision);
+    }
+    fputs(plan->notes != NULL ? plan->notes : "", stderr);
 }
 
-/* kvctl prints the time of a backup in whole seconds, which is just before the backup.
- * If no older state is available, that time means the backup itself. */
-static int plan_in_folder(struct backup_plan *out, const char *path,
-                          struct backup_goal *goal, struct err *err)
+static int restore(struct session *session, const struct options *options,
+                   const char *path, struct backup_goal *goal, struct err *err)
 {
-    int64_t first_ms = goal->at_ms + 1000;
-    struct backup_folder *folders;
-    size_t n;
-    int rc = backup_plan_make(out, path, goal, err);
+    struct reporter reporter = {.session = session, .options = options};
+    struct restore_files how = {.restore = options->restore,
+                                .pipe = options->pipe,
+                                .allow_gap = options->allow_gap,
+                                .skip_hash_check = options->skip_hash_check,
+                                .report = on_restored,
+                                .owner = &reporter};
 
-    if (rc != ERR_NOT_FOUND || goal->at_ms == 0 || goal->at_ms % 1000 != 0 ||
-        backup_folders_read(&folders, &n, path, &(struct err){0}) != 0) {
-        return rc;
+    how.restore.keeps_revision = options->restore.bump == 0;
+    if (options->restore.bump == NO_BUMP) {
+        how.restore.bump = 0;
     }
-    for (size_t i = 0; i < n; i++) {
-        for (size_t k = 0; k < folders[i].n_states; k++) {
-            int64_t at_ms = folders[i].states[k].name.at_ms;
-
-            first_ms = at_ms > goal->at_ms && at_ms < first_ms ? at_ms : first_ms;
-        }
-    }
-    backup_folders_close(folders, n);
-    if (first_ms == goal->at_ms + 1000) {
-        return rc;
-    }
-    backup_plan_close(out);
-    goal->at_ms = first_ms;
-    return backup_plan_make(out, path, goal, err);
-}
-
-static bool is_etcd_snapshot(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool found = fd >= 0 && etcd_snapshot_detect(fd);
-
-    if (fd >= 0) {
-        close(fd);
-    }
-    return found;
-}
-
-/* A single file is restored as it is. With a recovery target, the later archives in its
- * directory are replayed too. */
-static int plan(const char *path, struct backup_goal *goal, struct backup_plan *out,
-                struct err *err)
-{
-    struct stat file;
-    const char *slash = strrchr(path, '/');
-    char *folder;
-    int rc;
-
-    *out = (struct backup_plan){0};
-    if (stat(path, &file) != 0) {
-        return err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
-    }
-    if (S_ISDIR(file.st_mode)) {
-        return plan_in_folder(out, path, goal, err);
-    }
-    if (goal->revision == 0 && goal->at_ms == 0) {
-        out->state = mem_strdup(path);
-        return 0;
-    }
-    if (is_etcd_snapshot(path)) {
-        return err_set(err, ERR_INVALID,
-                       "%s is an etcd snapshot, which has no archived log; omit "
-                       "--to-revision and --to-time",
-                       path);
-    }
-    goal->state = slash != NULL ? slash + 1 : path;
-    folder = slash != NULL ? mem_printf("%.*s", (int)(slash - path) + 1, path)
-                           : mem_strdup(".");
-    rc = plan_in_folder(out, folder, goal, err);
-    free(folder);
-    return rc;
-}
-
-/* One pass over the plan's files. *failed is the path of a file that proved unusable. */
-static int apply_plan(struct session *session, const struct options *options,
-                      const struct backup_plan *from, struct backup_replay replay,
-                      struct err *err)
-{
-    struct restore_options how = options->restore;
-    struct restore_result result;
-    struct backup_about about;
-    struct restore *restore;
-    const char *command;
-    int etcd = -1;
-    int rc = choose_pipe(from, options->pipe, &command, err);
-
-    how.keeps_revision = how.bump == 0;
-    how.bump = how.bump == NO_BUMP ? 0 : how.bump;
-    how.joins = from->joins;
-    rc = rc == 0 ? restore_begin(&restore, &how, err) : rc;
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fetch(from->state, command, restore_path(restore), &about, &etcd, err);
-    if (etcd >= 0) {
-        rc = from->name.index == 0
-                 ? finish_etcd(session, options, restore, etcd, from->state, err)
-                 : err_set(err, ERR_INVALID, "%s is not a kvd backup", from->state);
-        close(etcd);
-    } else if (rc == 0 && how.keeps_revision) {
-        rc = err_set(err, ERR_INVALID,
-                     "--bump-revision must be at least 1, except for an etcd snapshot");
-    } else if (rc == 0) {
-        replay.cluster = about.cluster;
-        rc = restore_finish(restore, &about, &replay, &result, err);
-        *replay.failed = rc == ERR_CORRUPT ? from->state : *replay.failed;
-    } else if (rc == ERR_INVALID) {
-        *replay.failed = from->state;
-    }
-    if (rc == 0 && etcd < 0 && !replay.trial) {
-        report(session, options, &about, &result);
-        if (options->restore.bump == NO_BUMP && from->joins == 0) {
-            warn_if_behind(options, result.revision);
-        }
-        fputs(from->notes != NULL ? from->notes : "", stderr);
-    }
-    restore_close(restore);
-    return rc;
-}
-
-static int restore_plan(struct session *session, const struct options *options,
-                        const struct backup_goal *goal, const struct backup_plan *from,
-                        const char **failed, struct err *err)
-{
-    sigset_t mask;
-    struct backup_replay replay = {
-        .archives = from->archives,
-        .n_archives = from->n_archives,
-        .pipe = options->pipe,
-        .mask = &mask,
-        .goal = *goal,
-        .span = from->span,
-        .history = &from->history,
-        .trial = (goal->revision != 0 || goal->at_ms != 0) && from->n_archives > 0,
-        .failed = failed,
-    };
-    int rc;
-
-    CHECK(from->state != NULL);
-    pthread_sigmask(SIG_SETMASK, NULL, &mask);
-    rc = replay.trial ? apply_plan(session, options, from, replay, err) : 0;
-    replay.trial = false;
-    return rc == 0 ? apply_plan(session, options, from, replay, err) : rc;
-}
-
-/* Plans again without each file that proves unusable. If no plan is left, the error is
- * about the last such file. */
-static int restore_any(struct session *session, const struct options *options,
-                       const char *path, struct backup_goal *goal, struct err *err)
-{
-    char *damaged[DAMAGED_MAX];
-    struct backup_plan from;
-    int rc = plan(path, goal, &from, err);
-
-    goal->damaged = damaged;
-    while (rc == 0) {
-        const char *failed = NULL;
-        struct err ignored;
-
-        rc = restore_plan(session, options, goal, &from, &failed, err);
-        if (failed == NULL || from.name.index == 0 || goal->n_damaged == DAMAGED_MAX) {
-            break;
-        }
-        damaged[goal->n_damaged++] = mem_strdup(failed);
-        backup_plan_close(&from);
-        if (plan(path, goal, &from, &ignored) == 0) {
-            fprintf(stderr, "Warning: %s. Trying other files.\n", err->text);
-            rc = 0;
-        } else if (!options->allow_gap) {
-            fprintf(stderr, "No other files lead to the target. --allow-gap accepts the "
-                            "last state before the damaged file.\n");
-        }
-    }
-    backup_plan_close(&from);
-    while (goal->n_damaged > 0) {
-        free(damaged[--goal->n_damaged]);
-    }
-    goal->damaged = NULL;
-    return rc;
+    return restore_files_run(&how, path, goal, err);
 }
 
 /* The state to restore may be older than an advance to the Unix time in microseconds,
@@ -586,7 +269,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return exit_code_of(err_prefix(err, err->code, "--to-time"));
     }
     log_setup(LOG_ERROR, LOG_CONSOLE); /* replayed entries log what happened long ago */
-    return exit_code_of(restore_any(session, options, args[0], &goal, err));
+    return exit_code_of(restore(session, options, args[0], &goal, err));
 }
 
 const struct command command_snapshot_restore = {

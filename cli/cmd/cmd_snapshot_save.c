@@ -4,6 +4,7 @@
  * through a command if one is given. The last 32 bytes are the SHA-256 of the rest. The
  * file is then synced and renamed. If the server, connection, disk, command or checksum
  * fails, an existing FILE is left unchanged. */
+#include <fcntl.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -17,6 +18,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/files/links.h"
 #include "cli/lib/refusal.h"
 #include "cli/pool.h"
 #include "cli/print/print_ops.h"
@@ -233,6 +235,8 @@ static int run_save(struct save *save, struct session *session, const char *path
         rc = backup_write_end(&save->file, rc, err);
     }
     if (rc == 0 && !is_stdout(path)) {
+        /* Not followed: a link such as latest.db leads to an earlier backup. */
+        link_warn_replaced(AT_FDCWD, NULL, path);
         rc = backup_write_keep(&save->file, err);
     }
     pool_close(save->writing);

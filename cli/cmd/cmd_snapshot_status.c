@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/cmd/etcd_file.h"
 #include "cli/command.h"
+#include "cli/history/etcd_file.h"
 #include "node/backup/backup_check.h"
 
 struct options {

@@ -119,8 +119,17 @@ static void advise(FILE *out, const char *best,
             "better, and then the higher entry.\n",
             out);
     }
+    if (managed) {
+        fprintf(
+            out,
+            "Only if the other members are permanently lost, run kvd init "
+            "--from-survivor\non the machine of %s, and then kvd join on the others.\n"
+            "With a kvd.yaml of your own, do this instead:\n",
+            best);
+    } else {
+        fputs("Only if the other members are permanently lost:\n", out);
+    }
     fprintf(out,
-            "Only if the other members are permanently lost:\n"
             "  1. on the machine of %s, as root, save a backup with kvctl snapshot save\n"
             "  2. stop kvd on all survivors\n"
             "  3. copy the data directory of %s to a safe place\n"

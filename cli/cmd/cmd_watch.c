@@ -7,8 +7,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/files/links.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
+#include "cli/run/watch_env.h"
 #include "cli/run/watch_feed.h"
 #include "cli/run/watch_lines.h"
 
@@ -71,15 +73,14 @@ static char *describe(const struct watching *w)
     return text;
 }
 
-/* Loads the position, if one is saved. A file stays locked until *lock is closed. */
-static enum exit_code open_state(struct watching *w, int *lock, bool *resumes,
-                                 struct err *err)
+/* Loads the position, if one is saved. A file stays locked until w->lock_fd is closed. */
+static enum exit_code open_state(struct watching *w, bool *resumes, struct err *err)
 {
     int rc = 0;
 
     if (w->state->client == NULL) {
-        *lock = watch_state_lock(w->state, err);
-        rc = *lock < 0 ? *lock : 0;
+        w->lock_fd = watch_state_lock(w->state, err);
+        rc = w->lock_fd < 0 ? w->lock_fd : 0;
     }
     rc = rc == 0 ? watch_state_read(w->state, err) : rc;
     *resumes = rc == 0;
@@ -156,10 +157,11 @@ static enum exit_code run_watch(struct session *session,
                                 const struct watch_options *options, const char **args,
                                 size_t n_args, struct err *err)
 {
-    struct watch_state state = {.path = options->state, .batched = options->batch > 0};
+    char *file =
+        options->state != NULL ? link_follow_option("--state", options->state) : NULL;
+    struct watch_state state = {.path = file, .batched = options->batch > 0};
     bool reread = strcmp(options->on_compacted, "reread") == 0;
     bool resumes = false;
-    int lock = -1;
     struct watching w;
     sigset_t mask;
     char *watched = NULL;
@@ -181,17 +183,18 @@ static enum exit_code run_watch(struct session *session,
     if (code == EXIT_OK && state.path != NULL) {
         state.watched = watched = describe(&w);
         w.state = &state;
-        code = open_state(&w, &lock, &resumes, err);
+        code = open_state(&w, &resumes, err);
     }
     if (code == EXIT_OK) {
         code = state.batched ? watch_feed_run(&w, options, resumes, reread, err)
                              : watch_on(&w, options->initial && !resumes, reread, err);
     }
-    if (lock >= 0) {
-        close(lock);
+    if (w.lock_fd >= 0) {
+        close(w.lock_fd);
     }
     watching_close(&w);
     free(watched);
+    free(file);
     return code;
 }
 
@@ -251,8 +254,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (wrong != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", wrong);
     }
-    /* If the parent ignored SIGCHLD, a command's exit code would be lost. */
-    signal(SIGCHLD, SIG_DFL);
+    watch_environment_clear();
     if (strcmp(options->on_compacted, "fail") != 0 &&
         strcmp(options->on_compacted, "reread") != 0) {
         return command_fail(err, EXIT_ARGUMENTS,
@@ -292,7 +294,10 @@ const struct command command_watch = {
         "value on stdin. Its environment contains KVD_WATCH_EVENT_TYPE,\n"
         "KVD_WATCH_KEY, KVD_WATCH_VALUE, KVD_WATCH_PREV_VALUE and\n"
         "KVD_WATCH_REVISION, and the quoted ETCD_WATCH_* variables that etcdctl\n"
-        "sets. If the command fails, kvctl fails.\n\n"
+        "sets. A variable is left unset, with a warning, if it is too large (100 kB)\n"
+        "or contains a zero byte; KVD_WATCH_KEY_FILE, KVD_WATCH_VALUE_FILE or\n"
+        "KVD_WATCH_PREV_VALUE_FILE then names a file with its content. If the\n"
+        "command fails, kvctl fails.\n\n"
         "--state FILE records the last event that was printed or handled, or a\n"
         "later revision while the keys are idle, and the next run resumes after\n"
         "it. If kvctl is killed while the command runs, that event is delivered\n"
@@ -300,10 +305,11 @@ const struct command command_watch = {
         "restored or rebuilt, the exit code is 6; with --on-compacted reread,\n"
         "kvctl instead delivers the current keys as puts and continues.\n\n"
         "With --batch, the command instead receives JSON Lines on stdin, and the\n"
-        "position advances only when it has read them all and exits with 0.\n"
-        "Delivery is at least once and in order. The fields timeline, revision\n"
-        "and index identify a record. --initial and --on-compacted reread send\n"
-        "the current keys between a copy_begin and a copy_end record.\n\n"
+        "position advances only when it has read them all and exits with 0\n"
+        "without being interrupted. Delivery is at least once and in order. The\n"
+        "fields timeline, revision and index identify a record. --initial and\n"
+        "--on-compacted reread send the current keys between a copy_begin and a\n"
+        "copy_end record.\n\n"
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
         "help contexts.\n\n"
         "Examples:\n"

@@ -64,7 +64,9 @@ static void read_journals(struct why *why)
             (struct history_source){.id = source->id,
                                     .ahead_ms = notes->wall_ms - source->responded_ms,
                                     .notes = notes->notes,
-                                    .n = notes->n_notes};
+                                    .n = notes->n_notes,
+                                    .recoveries = notes->recoveries,
+                                    .n_recoveries = notes->n_recoveries};
         if (notes->reach_ms != 0 &&
             (why->reach_ms == 0 || notes->reach_ms < why->reach_ms)) {
             why->reach_ms = notes->reach_ms;

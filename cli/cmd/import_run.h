@@ -26,7 +26,7 @@
     {"onto", 0, OPTION_TEXT, IMPORT_FIELD(onto), "ID",                                   \
      "store only if this release is still current"},                                     \
     {"strict", 0, OPTION_FLAG, IMPORT_FIELD(strict), NULL,                               \
-     "reject invalid JSON, YAML or templates and editor leftovers instead of warning"},  \
+     "fail instead of warning about invalid files or files that hosts would reject"},    \
     {"dry-run", 0, OPTION_FLAG, IMPORT_FIELD(dry_run), NULL,                             \
      "show the differences without changing anything"}
 /* clang-format on */

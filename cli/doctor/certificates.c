@@ -84,9 +84,8 @@ static const char *managed_advice(const struct finding *finding, bool admitted,
                                   bool other_ca)
 {
     if (has_unknown_ca(finding) && admitted) {
-        return "This member missed a CA rotation or lost its trust directory: stop and "
-               "erase it (docs/membership.md), and replace it with kvctl invite "
-               "--replace NAME and kvd join.";
+        return "This member missed a CA rotation or lost its trust directory: stop it, "
+               "and replace it with kvctl invite --replace NAME and kvd join.";
     }
     if (has_unknown_ca(finding)) {
         return "If the cluster's CA has been replaced, run kvctl login again: with a new "
@@ -111,9 +110,8 @@ static const char *managed_advice(const struct finding *finding, bool admitted,
                           "have lost their data, restore a backup (docs/backup.md).";
     case FINDING_OTHER_CLUSTER:
         return "Remove it from --endpoints. If it should be a member, save its data, "
-               "which "
-               "the others lack, erase it (docs/membership.md), and add it with kvctl "
-               "invite and kvd join.";
+               "which the others lack, stop its cluster, and add it with kvctl invite "
+               "and kvd join.";
     case FINDING_TWO_VOTERS:
         return "Add a third voter with kvctl invite and kvd join.";
     default:

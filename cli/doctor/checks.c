@@ -784,7 +784,9 @@ void checkup_evaluate(const struct sources *sources, int64_t now_ms, struct find
     const struct checks checks = {.sources = sources, .now_ms = now_ms, .out = out};
 
     for (size_t i = 0; i < sources->n; i++) {
-        check_source(&checks, &sources->items[i]);
+        if (sources->items[i].replaced_by == NULL) { /* see old_cluster.h */
+            check_source(&checks, &sources->items[i]);
+        }
     }
     check_unstarted(&checks);
     check_members(&checks);

@@ -30,7 +30,12 @@ static void ask_all(struct source *source, struct checkup *checkup)
     checkup->ahead_ms = checkup->report->wall_ms - source->responded_ms;
     /* All of them: after a clock change, a time limit would leave holes. */
     checkup->notes = ask(source, &client_notes, &notes.base);
-    if (checkup->status != NULL && checkup->status->leader != 0) {
+    if (checkup->notes != NULL) {
+        source->recoveries = checkup->notes->recoveries;
+        source->n_recoveries = checkup->notes->n_recoveries;
+    }
+    if (checkup->status != NULL && checkup->status->leader != 0 &&
+        !checkup->status->islearner) {
         checkup->upgrade = ask(source, &client_upgrade_status, &upgrade.base);
     }
     /* A linearizable read would only wait on a member that reports an error. */

@@ -7,6 +7,7 @@
 
 #include "api/bytes.h"
 #include "base/mem.h"
+#include "cli/print/quote.h"
 
 #define GAP_MS 100 /* shortest reported time without a leader */
 
@@ -85,6 +86,25 @@ static void add_source(struct event_history *history,
     }
 }
 
+/* Every member reports the same recoveries, unless it lags. */
+static void add_recoveries(struct event_history *history,
+                           const struct history_source *sources, size_t n)
+{
+    static const Kvd__V1__Note empty = KVD__V1__NOTE__INIT;
+    const struct history_source *best = sources;
+
+    for (size_t i = 1; i < n; i++) {
+        best = sources[i].n_recoveries > best->n_recoveries ? &sources[i] : best;
+    }
+    for (size_t i = 0; n > 0 && i < best->n_recoveries; i++) {
+        history->notes[history->n++] =
+            (struct history_event){.at_ms = best->recoveries[i]->at_ms,
+                                   .from = best->id,
+                                   .note = &empty,
+                                   .recovery = best->recoveries[i]};
+    }
+}
+
 /* ---- deduplication and ordering ---- */
 
 static int compare_uint(uint64_t a, uint64_t b)
@@ -101,6 +121,7 @@ static int compare_events(const void *a, const void *b)
     rc = rc != 0 ? rc : compare_uint(x->kind, y->kind);
     rc = rc != 0 ? rc : compare_uint((uint64_t)x->lease, (uint64_t)y->lease);
     rc = rc != 0 ? rc : compare_uint((uint64_t)x->token, (uint64_t)y->token);
+    rc = rc != 0 ? rc : compare_uint(x->member, y->member);
     return rc != 0 ? rc : -compare_uint(x->clock != 0, y->clock != 0);
 }
 
@@ -108,7 +129,7 @@ static bool is_same(const struct history_event *a, const struct history_event *b
 {
     return a->note->index != 0 && a->note->index == b->note->index &&
            a->note->kind == b->note->kind && a->note->lease == b->note->lease &&
-           a->note->token == b->note->token;
+           a->note->token == b->note->token && a->note->member == b->note->member;
 }
 
 static void drop_duplicates(struct event_history *history)
@@ -139,11 +160,11 @@ static void sort_by_time(struct event_history *history)
     int64_t latest_ms = INT64_MIN;
 
     for (size_t i = 0; i < history->n; i++) { /* by index, as drop_duplicates left them */
-        struct history_event *note = &history->notes[i];
+        struct history_event *event = &history->notes[i];
 
-        if (note->note->index != 0) {
-            note->at_ms = note->at_ms < latest_ms ? latest_ms : note->at_ms;
-            latest_ms = note->at_ms;
+        if (event->note->index != 0) {
+            event->at_ms = event->at_ms < latest_ms ? latest_ms : event->at_ms;
+            latest_ms = event->at_ms;
         }
     }
     qsort(history->notes, history->n, sizeof(history->notes[0]), compare_times);
@@ -156,13 +177,14 @@ void event_history_open(struct event_history *history,
     size_t all = 0;
 
     for (size_t i = 0; i < n; i++) {
-        all += sources[i].n;
+        all += sources[i].n + sources[i].n_recoveries;
     }
     *history =
         (struct event_history){.notes = mem_alloc((all + 1) * sizeof(history->notes[0]))};
     for (size_t i = 0; i < n; i++) {
         add_source(history, sources, n, &sources[i], common);
     }
+    add_recoveries(history, sources, n);
     if (history->n > 0) {
         drop_duplicates(history);
         sort_by_time(history);
@@ -277,32 +299,32 @@ static bool ends_later(const struct reporter *reporter, size_t i)
 
 /* Reports an event at its start time, although a stall is recorded at its end. Frees
  * text. */
-static void emit(struct reporter *reporter, const struct history_event *note, char *text)
+static void emit(struct reporter *reporter, const struct history_event *event, char *text)
 {
-    bool ended = note->note->kind != KVD__V1__NOTE_KIND__NOTE_CLOCK_SET;
-    int64_t at_ms = note->at_ms - (ended ? note->note->lasted_ms : 0);
+    bool ended = event->note->kind != KVD__V1__NOTE_KIND__NOTE_CLOCK_SET;
+    int64_t at_ms = event->at_ms - (ended ? event->note->lasted_ms : 0);
 
-    if (at_ms <= reporter->to_ms && note->at_ms >= reporter->from_ms) {
-        reporter->each(reporter->owner, at_ms, note->from, text);
+    if (at_ms <= reporter->to_ms && event->at_ms >= reporter->from_ms) {
+        reporter->each(reporter->owner, at_ms, event->from, text);
     }
     free(text);
 }
 
 /* Every member records a new leader, but it is reported only once. */
-static void report_leader(struct reporter *reporter, const struct history_event *note)
+static void report_leader(struct reporter *reporter, const struct history_event *event)
 {
-    uint64_t leader = note->note->member;
+    uint64_t leader = event->note->member;
     char span[HISTORY_SPAN_MAX];
     int64_t gap_ms;
 
     if (leader == 0) {
         reporter->leaderless_ms =
-            reporter->leaderless_ms == 0 ? note->at_ms : reporter->leaderless_ms;
+            reporter->leaderless_ms == 0 ? event->at_ms : reporter->leaderless_ms;
         return;
     }
-    gap_ms = reporter->leaderless_ms != 0 ? note->at_ms - reporter->leaderless_ms : 0;
+    gap_ms = reporter->leaderless_ms != 0 ? event->at_ms - reporter->leaderless_ms : 0;
     if (leader != reporter->leader && reporter->leader != 0) {
-        emit(reporter, note,
+        emit(reporter, event,
              mem_printf("leadership moved from %s to %s%s%s%s",
                         reporter->name(reporter->owner, reporter->leader),
                         reporter->name(reporter->owner, leader),
@@ -312,6 +334,30 @@ static void report_leader(struct reporter *reporter, const struct history_event 
     }
     reporter->leader = leader;
     reporter->leaderless_ms = 0;
+}
+
+static void report_cluster_change(struct reporter *reporter,
+                                  const struct history_event *item)
+{
+    static const char *const changes[] = {
+        [KVD__V1__NOTE_KIND__NOTE_MEMBER_ADDED] = "was added",
+        [KVD__V1__NOTE_KIND__NOTE_MEMBER_REMOVED] = "was removed",
+        [KVD__V1__NOTE_KIND__NOTE_MEMBER_PROMOTED] = "was promoted to a voter",
+        [KVD__V1__NOTE_KIND__NOTE_MEMBER_UPDATED] = "got new peer URLs",
+    };
+    size_t kind = (size_t)item->note->kind;
+
+    if (item->recovery != NULL) {
+        emit(reporter, item,
+             mem_printf("the cluster was recovered from %s with revision %" PRId64,
+                        item->recovery->from_survivor ? "a survivor" : "a backup",
+                        item->recovery->revision));
+    } else if (kind < ARRAY_LEN(changes) && changes[kind] != NULL) {
+        char *name = quote_unless_plain(slice_str(item->note->text));
+
+        emit(reporter, item, mem_printf("member %s %s", name, changes[kind]));
+        free(name);
+    }
 }
 
 static void report_event(struct reporter *reporter, size_t i)
@@ -363,6 +409,7 @@ static void report_event(struct reporter *reporter, size_t i)
                         note->lasted_ms < 0 ? "back" : "forward", span));
         break;
     default:
+        report_cluster_change(reporter, item);
         break;
     }
 }

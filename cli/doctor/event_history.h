@@ -17,13 +17,16 @@ struct history_source {
     int64_t ahead_ms; /* member clock minus local clock */
     Kvd__V1__Note *const *notes;
     size_t n;
+    Kvd__V1__Recovery *const *recoveries;
+    size_t n_recoveries;
 };
 
 struct history_event {
     int64_t at_ms; /* by the clock of the majority */
     uint64_t from; /* the member that recorded it */
     const Kvd__V1__Note *note;
-    bool after_kill; /* a start that follows no clean stop */
+    bool after_kill;                   /* a start that follows no clean stop */
+    const Kvd__V1__Recovery *recovery; /* if it is one; its note is then empty */
 };
 
 struct event_history {

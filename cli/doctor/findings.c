@@ -9,6 +9,17 @@ static const struct {
     const char *name;
     const char *advice;
 } kinds[FINDING_NKINDS] = {
+    [FINDING_OLD_CLUSTER] =
+        {"other-cluster",
+         "Two clusters can accept writes and grant the same locks. Save any writes that "
+         "you need from the old one (kvctl snapshot save), stop kvd on its members, and "
+         "add them again with kvctl invite and kvd join, or with an empty --data-dir and "
+         "kvctl member add. If the recovered cluster is only a copy for testing, check "
+         "it alone, with --fixed-endpoints."},
+    [FINDING_OLD_MEMBER] =
+        {"old-member", "A majority of the old members can resume the old cluster. Stop "
+                       "kvd there, and add the member again with kvctl invite and kvd "
+                       "join, or with an empty --data-dir and kvctl member add."},
     [FINDING_ENDPOINT] = {"endpoint-unusable",
                           "Correct --endpoints, or start the member at that address."},
     [FINDING_TLS] = {"tls-refused",
@@ -70,6 +81,9 @@ static const struct {
     [FINDING_RELEASE] = {"release-damaged",
                          "Hosts that start now reject it: revert the change with kvctl "
                          "undo, or activate an intact release."},
+    [FINDING_HOST_REFUSES] = {"host-refuses",
+                              "List the hosts with kvctl release status, then fix the "
+                              "cause or run kvctl release rollback."},
     [FINDING_OPEN] = {"open-to-all",
                       "Add the user root and enable authentication (kvctl user add root, "
                       "kvctl auth enable), or require client "
@@ -133,6 +147,9 @@ static const struct {
          "Replace it with kvctl invite --replace and kvd join, or remove it."},
     [FINDING_CA_EXPOSED] = {"ca-exposed", "Replace the CA with kvctl cert rotate-ca."},
     [FINDING_ROTATION] = {"rotation-unfinished", "Run kvctl cert rotate-ca --finish."},
+    [FINDING_HOST_DIFFERS] = {"host-differs",
+                              "List the hosts with kvctl release status. The next switch "
+                              "replaces local edits."},
     [FINDING_UNCHECKED] = {"member-unchecked", "Add its client URL to --endpoints."},
 };
 

@@ -7,6 +7,7 @@
 
 /* Most severe first. */
 enum finding_kind {
+    FINDING_OLD_CLUSTER,
     FINDING_ENDPOINT,
     FINDING_TLS,
     FINDING_LOGIN,
@@ -26,6 +27,7 @@ enum finding_kind {
     FINDING_WRONG_URL,
     FINDING_THROTTLED,
     FINDING_RELEASE,
+    FINDING_HOST_REFUSES,
     FINDING_OPEN,
     FINDING_CERTIFICATE,
     FINDING_ISSUER,
@@ -44,8 +46,10 @@ enum finding_kind {
     FINDING_VERSIONS,
     FINDING_UPGRADE,
     FINDING_TWO_VOTERS, /* warnings from here on */
+    FINDING_OLD_MEMBER,
     FINDING_CA_EXPOSED,
     FINDING_ROTATION,
+    FINDING_HOST_DIFFERS,
     FINDING_UNCHECKED,
     FINDING_NKINDS,
 };

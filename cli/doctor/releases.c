@@ -1,5 +1,5 @@
 /* Searches for prefixes through the first member that has a leader, and hashes the
- * releases that their pointers name. */
+ * releases that their pointers name. Then it reads the reports of their hosts. */
 #include "cli/doctor/releases.h"
 
 #include <stdlib.h>
@@ -7,7 +7,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/doctor/checkup.h"
+#include "cli/errors.h"
 #include "cli/print/quote.h"
+#include "cli/release/hosts.h"
 #include "cli/release/search.h"
 #include "cli/release/verify.h"
 
@@ -16,43 +18,107 @@ struct checks {
     struct findings *findings;
 };
 
-static int judge_prefix(void *owner, const char *prefix, struct err *err)
+/* One finding stands for all hosts of a prefix that rejected their configuration, or else
+ * for those whose files differ for another reason. */
+static void add_hosts(const struct hosts *hosts, const char *prefix, bool rejected,
+                      struct findings *findings)
 {
-    const struct checks *judging = owner;
+    const struct host_info *first = NULL;
+    char *name, *text, more[48] = "";
+    size_t n = 0;
+
+    for (size_t i = 0; i < hosts->n; i++) {
+        const struct host_info *info = &hosts->items[i];
+
+        if (info->connected && (host_answer(info) == HOST_REJECTED) == rejected) {
+            n++;
+            if (first == NULL || first->state == HOST_WAITS) { /* it is not the cause */
+                first = info;
+            }
+        }
+    }
+    if (first == NULL) {
+        return;
+    }
+    if (n > 1) {
+        snprintf(more, sizeof(more), " (one of %zu)", n);
+    }
+    name = quote_unless_plain(slice_str(first->name));
+    text = host_answer(first) == HOST_APPLIED ? host_warning_text(first)
+                                              : host_problem_text(first);
+    findings_add(findings, rejected ? FINDING_HOST_REFUSES : FINDING_HOST_DIFFERS,
+                 mem_printf("Host %s of %s%s %s.", name, prefix, more, text));
+    free(name);
+    free(text);
+}
+
+static int check_hosts(const struct checks *checks, const char *prefix, const char *name,
+                       struct arena *arena, struct err *err)
+{
+    struct hosts hosts;
+    int rc = hosts_read_problems(&hosts, checks->client, prefix, arena, err);
+
+    if (rc == 0) {
+        add_hosts(&hosts, name, true, checks->findings);
+        add_hosts(&hosts, name, false, checks->findings);
+        hosts_free(&hosts);
+    }
+    return rc;
+}
+
+static int check_pointer(const struct checks *checks,
+                         const struct release_pointers *pointers,
+                         const struct release_pointer *pointer, const char *name,
+                         struct arena *arena, struct err *err)
+{
+    int rc;
+
+    if (pointer->name.id.len == 0) {
+        char *key = quote_unless_plain(
+            release_pointer_key(&pointers->layout, pointer->who, arena));
+
+        findings_add(checks->findings, FINDING_RELEASE,
+                     mem_printf("The pointer %s names no release of %s.", key, name));
+        free(key);
+        return 0;
+    }
+    rc = verify_id(checks->client, pointers, pointer->name.id, arena, err);
+    if (rc != ERR_DAMAGED) {
+        return rc;
+    }
+    findings_add(checks->findings, FINDING_RELEASE,
+                 mem_printf("A live release of %s is damaged: %s", name, err->text));
+    return 0;
+}
+
+static int check_prefix(void *owner, const char *prefix, struct err *err)
+{
+    const struct checks *checks = owner;
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     char *name = quote_unless_plain(slice_str(prefix));
     struct release_pointers pointers;
-    int rc = release_pointers_read(&pointers, judging->client, prefix, 0, &arena, err);
+    int rc = release_pointers_read(&pointers, checks->client, prefix, 0, &arena, err);
 
     for (size_t i = 0; rc == 0 && i < pointers.n; i++) {
-        struct slice id = pointers.items[i].name.id;
-
-        if (id.len == 0) {
-            rc = err_set(err, ERR_EXISTS, "the pointer names no release of this prefix");
-        } else {
-            rc = verify_id(judging->client, &pointers, id, &arena, err);
-        }
-        if (rc == ERR_EXISTS) {
-            findings_add(
-                judging->findings, FINDING_RELEASE,
-                mem_printf("A live release of %s is damaged: %s", name, err->text));
-            rc = 0;
-        }
+        rc = check_pointer(checks, &pointers, &pointers.items[i], name, &arena, err);
+    }
+    if (rc == 0) {
+        rc = check_hosts(checks, prefix, name, &arena, err);
     }
     free(name);
     arena_close(&arena);
     return rc;
 }
 
-int releases_judge(const struct sources *sources, struct findings *out, struct err *err)
+int releases_check(const struct sources *sources, struct findings *out, struct err *err)
 {
     for (size_t i = 0; i < sources->n; i++) {
         const struct checkup *checkup = sources->items[i].answer;
 
         if (checkup != NULL && checkup->status != NULL && checkup->status->leader != 0) {
-            struct checks judging = {sources->items[i].client, out};
+            struct checks checks = {sources->items[i].client, out};
 
-            return search_prefixes(judging.client, slice_str(""), judge_prefix, &judging,
+            return search_prefixes(checks.client, slice_str(""), check_prefix, &checks,
                                    err);
         }
     }

@@ -5,8 +5,9 @@
 #include "cli/doctor/findings.h"
 #include "cli/doctor/sources.h"
 
-/* Adds a finding for each live release that hosts would reject. Returns an error if not
- * all releases could be checked. */
-int releases_judge(const struct sources *sources, struct findings *out, struct err *err);
+/* Adds a finding for each live release that hosts would reject, for each pointer that
+ * names no release, and for hosts that report a problem. Returns an error if not all
+ * releases could be checked. */
+int releases_check(const struct sources *sources, struct findings *out, struct err *err);
 
 #endif

@@ -55,12 +55,37 @@ static void list_members(struct source *source)
     }
 }
 
+/* A learner refuses MemberList, so it gets the known list with its own header. */
+static void identify_learner(struct source *source)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *status;
+    Etcdserverpb__MemberListResponse *list;
+
+    source->rc =
+        source_call(source, &client_status, &request.base, &status, &source->err);
+    if (source->rc == ERR_REFUSED) {
+        source->grpc_code = client_status_code(source->client);
+    }
+    if (source->rc == 0 && status->header != NULL) {
+        list = arena_alloc(&source->arena, sizeof(*list));
+        *list = *source->learner_of;
+        list->header = status->header;
+        source->members = list;
+        source->id = status->header->member_id;
+    }
+}
+
 static void *run(void *arg)
 {
     struct query *query = arg;
 
     if (query->source->client != NULL && query->lists) {
-        list_members(query->source);
+        if (query->source->learner_of != NULL) {
+            identify_learner(query->source);
+        } else {
+            list_members(query->source);
+        }
     }
     if (query->source->client != NULL && query->ask != NULL) {
         query->ask(query->owner, query->source);
@@ -142,6 +167,7 @@ static void add_others(struct sources *sources, struct session *session)
             struct source *source = add(sources, session, urls, n);
 
             source->expected = member->id;
+            source->learner_of = member->islearner ? sources->members : NULL;
         }
     }
 }
@@ -164,7 +190,69 @@ static void name_all(struct sources *sources)
     }
 }
 
-/* Returns the member list of the cluster that most sources belong to, or NULL. */
+/* ---- clusters ---- */
+
+static uint64_t cluster_of(const struct source *source)
+{
+    return source->members != NULL && source->members->header != NULL
+               ? source->members->header->cluster_id
+               : 0;
+}
+
+static int64_t recovered_ms(const struct source *source)
+{
+    return source->n_recoveries > 0 ? source->recoveries[source->n_recoveries - 1]->at_ms
+                                    : 0;
+}
+
+bool recovery_lists(const Kvd__V1__Recovery *recovery, uint64_t id)
+{
+    for (size_t i = 0; i < recovery->n_members; i++) {
+        if (recovery->members[i]->id == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A survivor keeps its ID, so after two recoveries each cluster can list the other's
+ * members. The later recovery decides. */
+static const Kvd__V1__Recovery *find_replacement(const struct source *later,
+                                                 const struct source *old)
+{
+    if (cluster_of(old) == 0 || cluster_of(old) == cluster_of(later)) {
+        return NULL;
+    }
+    for (size_t i = later->n_recoveries; i-- > 0;) {
+        if (later->recoveries[i]->at_ms > recovered_ms(old) &&
+            recovery_lists(later->recoveries[i], old->id)) {
+            return later->recoveries[i];
+        }
+    }
+    return NULL;
+}
+
+/* Marks the whole old cluster, which can have members that the recovery did not know. */
+static void mark_replaced(struct sources *sources)
+{
+    struct source *items = sources->items;
+
+    for (size_t later = 0; later < sources->n; later++) {
+        for (size_t old = 0; old < sources->n; old++) {
+            const Kvd__V1__Recovery *recovery =
+                find_replacement(&items[later], &items[old]);
+
+            for (size_t i = 0; recovery != NULL && i < sources->n; i++) {
+                if (cluster_of(&items[i]) == cluster_of(&items[old])) {
+                    items[i].replaced_by = recovery;
+                }
+            }
+        }
+    }
+}
+
+/* Returns the member list of the cluster that most sources belong to, or NULL. A cluster
+ * that another one has replaced does not count. */
 static const Etcdserverpb__MemberListResponse *choose_list(const struct sources *sources)
 {
     struct affiliation *list = mem_zero((sources->n + 1) * sizeof(*list));
@@ -175,7 +263,7 @@ static const Etcdserverpb__MemberListResponse *choose_list(const struct sources 
         const Etcdserverpb__MemberListResponse *res = sources->items[i].members;
 
         first = first != NULL ? first : res;
-        if (res != NULL && res->header != NULL) {
+        if (res != NULL && res->header != NULL && sources->items[i].replaced_by == NULL) {
             list[i] = (struct affiliation){res->header->cluster_id,
                                            res->header->member_id, res->n_members};
         }
@@ -196,11 +284,13 @@ void sources_open(struct sources *sources, struct session *session, source_ask_c
         add(sources, session, &session->endpoints[i], 1)->given = true;
     }
     query_all(sources->items, sources->n, true, ask, owner);
+    mark_replaced(sources);
     sources->members = choose_list(sources);
     if (sources->members != NULL && !session->settings.fixed_endpoints &&
         sources->members->n_members <= LIMIT_ENDPOINTS) {
         add_others(sources, session);
         query_all(sources->items + n_given, sources->n - n_given, true, ask, owner);
+        mark_replaced(sources);
     }
     name_all(sources);
 }
@@ -227,6 +317,21 @@ bool sources_is_foreign(const struct sources *sources, const struct source *sour
     return source->members != NULL && source->members->header != NULL &&
            sources->members->header != NULL &&
            source->members->header->cluster_id != sources->members->header->cluster_id;
+}
+
+const struct source *sources_find_recovered(const struct sources *sources)
+{
+    const struct source *best = NULL;
+
+    for (size_t i = 0; i < sources->n; i++) {
+        const struct source *source = &sources->items[i];
+
+        if (source->n_recoveries > 0 && !sources_is_foreign(sources, source) &&
+            (best == NULL || recovered_ms(source) > recovered_ms(best))) {
+            best = source;
+        }
+    }
+    return best;
 }
 
 const char *sources_name(const struct sources *sources, uint64_t id, char text[17])

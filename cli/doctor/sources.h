@@ -5,6 +5,7 @@
 #define KVD_CLI_DOCTOR_SOURCES_H
 
 #include "cli/session.h"
+#include "history.pb-c.h"
 
 struct source {
     const struct endpoint *urls;
@@ -13,6 +14,8 @@ struct source {
     uint64_t expected; /* member that advertises the URLs; 0: none */
     uint64_t id;       /* member that responded; 0: unknown */
     const char *name;  /* member name, or else the endpoint */
+    const Etcdserverpb__MemberListResponse
+        *learner_of; /* lists it as a learner; or NULL */
     struct client *client;
     struct arena arena;                              /* holds the responses */
     const Etcdserverpb__MemberListResponse *members; /* NULL: MemberList failed */
@@ -21,6 +24,11 @@ struct source {
     struct err err;
     int64_t responded_ms; /* local wall clock at the last response */
     const void *answer;   /* set by the source_ask_cb */
+    Kvd__V1__Recovery *const
+        *recoveries; /* of its cluster; a source_ask_cb may set them */
+    size_t n_recoveries;
+    const Kvd__V1__Recovery
+        *replaced_by; /* another source's, which replaced its cluster */
 };
 
 /* Sends further requests to a source after MemberList, even if that failed. Runs on the
@@ -48,6 +56,12 @@ int source_call(struct source *source, const struct client_method *method,
 
 /* Does the source belong to another cluster than the one that sources->members lists? */
 bool sources_is_foreign(const struct sources *sources, const struct source *source);
+
+/* Returns the member that knows the cluster's recoveries, or NULL if there were none. */
+const struct source *sources_find_recovered(const struct sources *sources);
+
+/* Whether the member belonged to the cluster that the recovery replaced. */
+bool recovery_lists(const Kvd__V1__Recovery *recovery, uint64_t id);
 
 /* Returns the member's name or, if it has none, its ID in hex. */
 const char *sources_name(const struct sources *sources, uint64_t id, char text[17]);

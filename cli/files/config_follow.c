@@ -16,14 +16,16 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "cli/files/config_watch.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
-#define RETRY_MS 1000
-#define RETRY_MAX_MS                                                                     \
-    60000                  /* while it is no lost contact, but a full disk, or a right   \
-                            */
+#define RETRY_MS        1000 /* doubles with each failure, except for a lost connection */
+#define RETRY_DOUBLINGS 6
+#define RETRY_SLOW      4  /* factor for a failure that probably needs a change of keys */
+#define OVERTAKEN_QUIET 2  /* rounds that a compaction may end without a report */
 #define DEBOUNCE_ROUNDS 10 /* a stream of changes is taken up after so many times */
 
 struct config_follow {
@@ -33,7 +35,7 @@ struct config_follow {
     pthread_t thread;
     char *offered; /* the switches whose releases were taken or refused; only the thread
                     * looks, as at what follows */
-    int64_t retry_ms;
+    unsigned failures; /* rounds since the last success */
 
     pthread_mutex_t mutex; /* of what follows */
     pthread_cond_t changed;
@@ -62,7 +64,7 @@ static void on_change(void *owner, bool gap)
     if (gap && follow->options.report != NULL) {
         hosts_report_rewrite(follow->options.report);
     }
-    mark_dirty(follow, false);
+    mark_dirty(follow, gap);
     follow->options.events->changed(follow->options.owner);
 }
 
@@ -85,29 +87,34 @@ static int64_t monotonic_ms(void)
 }
 
 /* Until a change has come and it has been quiet for a while, on some hosts longer than on
- * others: so not all of them read at the same moment. */
-static void await_change(struct config_follow *follow)
+ * others: so not all of them read at the same moment. Without a change, it ends after
+ * retry_ms, unless that is 0. It lasts at least min_ms. */
+static void await_round(struct config_follow *follow, int64_t min_ms, int64_t retry_ms)
 {
     int64_t debounce_ms = follow->options.debounce_ms;
     int64_t more_ms = debounce_ms * host_percentile(follow->options.host->name) / 100;
+    int64_t began_ms = clock_ms();
     int64_t first_ms = 0;
 
     pthread_mutex_lock(&follow->mutex);
     while (!follow->closing) {
         int64_t now = clock_ms();
-        int64_t quiet_ms = follow->dirty_ms + debounce_ms + more_ms;
+        int64_t until_ms = began_ms + retry_ms;
 
-        if (!follow->dirty) {
+        if (follow->dirty) {
+            first_ms = first_ms == 0 ? now : first_ms;
+            until_ms = i64_min(follow->dirty_ms + debounce_ms + more_ms,
+                               first_ms + DEBOUNCE_ROUNDS * debounce_ms);
+            until_ms = i64_max(until_ms, began_ms + min_ms);
+        } else if (retry_ms == 0) {
             pthread_cond_wait(&follow->changed, &follow->mutex);
             continue;
         }
-        first_ms = first_ms == 0 ? now : first_ms;
-        if (now >= quiet_ms || now >= first_ms + DEBOUNCE_ROUNDS * debounce_ms) {
+        if (now >= until_ms) {
             break;
         }
-        wait_until(follow, monotonic_ms() + quiet_ms - now);
+        wait_until(follow, monotonic_ms() + until_ms - now);
     }
-    follow->dirty = false;
     pthread_mutex_unlock(&follow->mutex);
 }
 
@@ -121,21 +128,15 @@ static bool is_closing(struct config_follow *follow)
     return closing;
 }
 
-/* What is switched meanwhile need not wait for long. */
-static void pause_before_retry(struct config_follow *follow)
+/* Call before reading: a change that arrives during a round belongs to the next one. */
+static void take_changes(struct config_follow *follow)
 {
-    int64_t soon_ms = monotonic_ms() + RETRY_MS;
-    int64_t until_ms = monotonic_ms() + follow->retry_ms;
-    int64_t dirty_ms;
-
     pthread_mutex_lock(&follow->mutex);
-    dirty_ms = follow->dirty_ms;
-    while (!follow->closing && monotonic_ms() < until_ms) {
-        if (follow->dirty_ms != dirty_ms) {
-            until_ms = soon_ms;
-        }
-        wait_until(follow, until_ms);
+    if (follow->again) {
+        free(follow->offered);
+        follow->offered = NULL;
     }
+    follow->dirty = follow->again = false;
     pthread_mutex_unlock(&follow->mutex);
 }
 
@@ -185,13 +186,8 @@ static int offer(struct config_follow *follow, struct layers *layers, struct err
 {
     char *switches = config_switches(layers);
     int rc = compare_with_last(follow, layers, err);
-    bool again;
 
-    pthread_mutex_lock(&follow->mutex);
-    again = follow->again;
-    follow->again = false;
-    pthread_mutex_unlock(&follow->mutex);
-    if (rc == 0 && !again && switches != NULL && follow->offered != NULL &&
+    if (rc == 0 && switches != NULL && follow->offered != NULL &&
         strcmp(switches, follow->offered) == 0) {
         free(switches);
         return 0;
@@ -227,11 +223,31 @@ static void tell_failure(struct config_follow *follow, const struct layers *laye
     follow->options.events->fail(follow->options.owner, &wanted, err);
 }
 
-/* Can only a change of the store end this failure? */
-static bool is_lasting(int code)
+bool config_read_overtaken(int rc, const struct err *err)
 {
-    return code == 0 || code == ERR_NOT_FOUND || code == ERR_INVALID ||
-           code == ERR_CANCELED;
+    return rc == ERR_STALE ||
+           (rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_COMPACTED);
+}
+
+/* Every failure is retried: its code says only how soon that is likely to help. */
+static void await_retry(struct config_follow *follow, int rc)
+{
+    int64_t retry_ms = RETRY_MS << u64_min(follow->failures, RETRY_DOUBLINGS);
+
+    if (rc == 0 || follow->client->canceled) {
+        follow->failures = 0;
+        await_round(follow, 0, 0);
+    } else if (rc == ERR_CANCELED) {
+        await_round(follow, 0, RETRY_MS);
+    } else if (rc == ERR_NETWORK || rc == ERR_TIMEOUT) {
+        await_round(follow, RETRY_MS, RETRY_MS);
+    } else if (rc == ERR_NOT_FOUND || rc == ERR_INVALID) {
+        follow->failures++;
+        await_round(follow, 0, RETRY_SLOW * retry_ms);
+    } else {
+        follow->failures++;
+        await_round(follow, RETRY_MS, retry_ms);
+    }
 }
 
 /* One reading, and the wait for a reason for the next one. */
@@ -243,9 +259,11 @@ static void follow_round(struct config_follow *follow)
     struct layers layers;
     struct err err = {0};
     int watched = ERR_NETWORK;
-    bool given_up = false;
-    int rc = layers_open(&layers, kvd_inner(follow->client), &choice, &err);
+    bool quiet = false;
+    int rc;
 
+    take_changes(follow);
+    rc = layers_open(&layers, kvd_inner(follow->client), &choice, &err);
     client_call_terms(&follow->client->canceled, 0);
     if (layers.rev > 0) {
         watched =
@@ -253,23 +271,19 @@ static void follow_round(struct config_follow *follow)
     }
     if (rc == 0 && watched == 0) { /* the watch tells if there is something newer */
         rc = offer(follow, &layers, &err);
-        given_up = rc == ERR_CANCELED;
+        quiet = rc == ERR_CANCELED; /* it was superseded */
         watched = rc == 0 ? 0 : config_watch_set(follow->watch, &layers, false, NULL);
     }
     rc = rc == 0 ? watched : rc;
-    if (rc != 0 && !given_up && !is_closing(follow)) {
+    quiet |= config_read_overtaken(rc, &err) && follow->failures < OVERTAKEN_QUIET;
+    if (rc != 0 && !quiet && !is_closing(follow)) {
         tell_failure(follow, &layers, rc, &err);
     }
+    if (watched != 0 && (rc == ERR_NOT_FOUND || rc == ERR_INVALID)) {
+        rc = watched; /* no event would announce the repair */
+    }
     layers_close(&layers);
-    if (watched == 0 && is_lasting(rc)) {
-        follow->retry_ms = RETRY_MS;
-        await_change(follow);
-        return;
-    }
-    pause_before_retry(follow);
-    if (rc != ERR_NETWORK && rc != ERR_TIMEOUT && follow->retry_ms < RETRY_MAX_MS) {
-        follow->retry_ms *= 2;
-    }
+    await_retry(follow, rc);
 }
 
 static void *follow_run(void *owner)
@@ -314,7 +328,6 @@ int config_follow_open(const struct config_follow_options *options,
 
     follow->options = *options;
     follow->place = *place;
-    follow->retry_ms = RETRY_MS;
     pthread_mutex_init(&follow->mutex, NULL);
     init_condition(&follow->changed);
     *out = follow; /* events may need it */

@@ -12,7 +12,8 @@
 struct config_events {
     /* Offers a version that may be new. Returns 0 whether the owner applied or rejected
      * it; it is then not offered again before a switch or change. Returns ERR_CANCELED if
-     * a newer version superseded it, or else the error that prevented reading it. */
+     * a newer version superseded it, or else the error that prevented reading it.
+     * Every error is retried with backoff. ERR_STALE: see config_read_overtaken. */
     int (*take)(void *owner, struct layers *layers, struct err *err);
     /* No version is usable now; a retry follows. wanted may be incomplete. */
     void (*fail)(void *owner, const struct config_version *wanted, const struct err *why);
@@ -35,6 +36,10 @@ struct config_follow_options {
 };
 
 struct config_follow;
+
+/* Returns whether a read failed because its revision was compacted. The round then starts
+ * again, and is reported only if that happens repeatedly. */
+bool config_read_overtaken(int rc, const struct err *err);
 
 /* place: the version that an earlier run installed. Everything that the options point to
  * must outlive the follower. Fails with KVD_SYSTEM or KVD_CANCELED. */

@@ -107,6 +107,20 @@ static struct slice split_release(struct slice base, struct slice *folder)
     return slice_of(release.ptr + all.len + 1, release.len - all.len - 1);
 }
 
+bool config_is_damaged(const struct config_version *wanted,
+                       const struct config_version *now, int code)
+{
+    struct slice folder;
+
+    for (size_t i = 0; i < now->n; i++) {
+        if (split_release(slice_str(now->layers[i].base), &folder).len == 0) {
+            return false; /* plain keys may have changed */
+        }
+    }
+    return (code == ERR_NOT_FOUND || code == ERR_INVALID) && now->n > 0 &&
+           config_same_layers(wanted, now);
+}
+
 const struct config_layer *config_layer_under(const struct config_version *version,
                                               const char *prefix)
 {

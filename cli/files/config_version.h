@@ -49,6 +49,11 @@ bool config_same_layers(const struct config_version *version,
 bool config_same_files(const struct config_version *version,
                        const struct config_version *other);
 
+/* Returns whether a failure to read `wanted` means only that the releases of `now` were
+ * modified or deleted in the cluster. */
+bool config_is_damaged(const struct config_version *wanted,
+                       const struct config_version *now, int code);
+
 /* Returns an allocated name for messages: the IDs of the releases that other lacks, or
  * "revision 34" for plain keys. */
 char *config_name(const struct config_version *version,

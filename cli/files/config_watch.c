@@ -149,7 +149,8 @@ static int open_watches(struct config_watch *watch, int64_t from, struct err *er
         if (kvd_watch_open(watch->client, keys, &options, &watch->watches[i], &error) !=
             0) {
             close_watches(watch);
-            return err_set(err, ERR_NETWORK, "%s", error.text);
+            return err_set(err, error.code == KVD_REFUSED ? ERR_REFUSED : ERR_NETWORK,
+                           "%s", error.text);
         }
         watch->n++;
     }

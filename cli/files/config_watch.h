@@ -17,7 +17,7 @@ struct config_watch *config_watch_open(struct kvd_client *client,
                                        void *owner, void *say_owner);
 
 /* Watches the keys relevant to these layers, starting right after their revision. good:
- * they were read successfully. Returns ERR_NETWORK on failure. */
+ * they were read successfully. Returns ERR_REFUSED or ERR_NETWORK on failure. */
 int config_watch_set(struct config_watch *watch, const struct layers *layers, bool good,
                      struct err *err);
 void config_watch_close(struct config_watch *watch);

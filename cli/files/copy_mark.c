@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/files/folder_swap.h"
+#include "cli/files/file_replace.h"
 #include "cli/print/quote.h"
 
 #define MARK_MAX 4096 /* bytes */
@@ -87,11 +87,10 @@ void copy_mark_remove(const char *folder)
 void copy_mark_set_filtered(const char *folder, bool filtered)
 {
     char *path = path_of(folder, "filtered");
-    FILE *file = path != NULL && filtered ? fopen(path, "we") : NULL;
 
-    if (file != NULL) {
-        fclose(file);
-    } else if (path != NULL && !filtered) {
+    if (path != NULL && filtered) {
+        file_replace(path, "", 0666, NULL);
+    } else if (path != NULL) {
         unlink(path);
     }
     free(path);

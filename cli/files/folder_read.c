@@ -238,8 +238,9 @@ int tree_open(struct tree *tree, const char *folder, unsigned flags, struct err 
     int rc;
     int fd;
 
-    *tree = (struct tree){.name = folder};
+    *tree = (struct tree){0};
     arena_init(&tree->arena, LIMIT_CLIENT_ARENA);
+    tree->name = arena_text(&tree->arena, folder);
     tree->root = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     fd = tree->root >= 0 ? open_mounted(tree->root) : -1;
     if (fd >= 0) {

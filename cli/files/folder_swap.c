@@ -1,41 +1,32 @@
 /* The mark is set aside and written again, and the directories are exchanged in one step
  * (RENAME_EXCHANGE). The old directory and its mark are kept until the new one has
  * settled. A mark names its directory by inode, which survives renames, so a run that was
- * interrupted between two of these steps can be completed or undone. */
+ * interrupted between two of these steps can be completed or undone.
+ *
+ * Without the exchange, a move in steps takes its place (folder_move.h). An interrupted
+ * move is completed first, which leaves what the exchange would have left. */
 #include "cli/files/folder_swap.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/files/links.h"
 
-#define REMOVE_DEPTH 32 /* descriptors that removing may use */
-#define MARK_BEGINS  "kvctl reload: "
-#define MARK_INODE   "\ninode "
-#define ACL_MAX      4096
+#define MARK_BEGINS "kvctl reload: "
+#define MARK_INODE  "\ninode "
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *at)
-{
-    (void)st;
-    (void)kind;
-    (void)at;
-    return remove(path);
-}
-
-void folder_remove(const char *path)
-{
-    nftw(path, remove_one, REMOVE_DEPTH, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-}
+enum direction {
+    DIRECTION_COMMIT,
+    DIRECTION_BACK,
+};
 
 static bool is_empty(const char *folder)
 {
@@ -57,52 +48,6 @@ static bool has_entries(const char *folder)
     return access(folder, F_OK) == 0 && !is_empty(folder);
 }
 
-char *folder_beside(const char *folder, const char *suffix)
-{
-    char *for_dirname = mem_strdup(folder);
-    char *for_basename = mem_strdup(folder);
-    char *path =
-        mem_printf("%s/.%s%s", dirname(for_dirname), basename(for_basename), suffix);
-
-    free(for_dirname);
-    free(for_basename);
-    return path;
-}
-
-/* Makes renames beside the path durable, if the directory can be opened and synced. */
-static int sync_parent(const char *path)
-{
-    char *copy = mem_strdup(path);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
-
-    if (fd >= 0) {
-        close(fd);
-    }
-    free(copy);
-    return rc;
-}
-
-int file_replace(const char *path, const char *text, mode_t mode, struct err *err)
-{
-    char *part = mem_printf("%s.part", path);
-    int rc = 0;
-    int fd;
-
-    unlink(part);
-    fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    if (fd < 0 || dprintf(fd, "%s", text) < 0 || fsync(fd) != 0 ||
-        rename(part, path) != 0 || sync_parent(path) != 0) {
-        rc = err_set(err, ERR_IO, "write %s: %s", path, strerror(errno));
-        unlink(part);
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    free(part);
-    return rc;
-}
-
 static uintmax_t inode_of(const char *path)
 {
     struct stat st;
@@ -110,12 +55,127 @@ static uintmax_t inode_of(const char *path)
     return lstat(path, &st) == 0 ? st.st_ino : 0;
 }
 
+static int write_mark(const char *mark, const char *folder, const char *note,
+                      struct err *err)
+{
+    char *text = mem_printf(MARK_BEGINS "%s" MARK_INODE "%ju\n", note, inode_of(folder));
+    int rc = file_replace(mark, text, 0600, err);
+
+    free(text);
+    return rc;
+}
+
+/* Splits the inode off a note. Returns 0 if there is none. */
+static uintmax_t take_inode(char *note)
+{
+    char *line = note != NULL ? strstr(note, MARK_INODE) : NULL;
+
+    if (line == NULL) {
+        return 0;
+    }
+    *line = '\0';
+    return strtoumax(line + strlen(MARK_INODE), NULL, 10);
+}
+
+/* ---- moves in steps ---- */
+
+/* Contents that were copied are in a directory with another inode. */
+static void correct_inode(const char *mark, const char *folder)
+{
+    char *note = folder_swap_note(mark);
+
+    if (note != NULL && take_inode(note) != inode_of(folder)) {
+        write_mark(mark, folder, note, NULL);
+    }
+    free(note);
+}
+
+static void conclude_move(const struct folder_swap *swap, enum direction direction,
+                          const char *outgoing)
+{
+    if (direction == DIRECTION_BACK) {
+        rename(swap->last_mark, swap->mark);
+    }
+    correct_inode(swap->mark, swap->folder);
+    if (folder_exists(swap->last_mark) && !folder_exists(swap->last)) {
+        correct_inode(swap->last_mark, outgoing);
+        rename(outgoing, swap->last);
+    }
+    folder_discard(swap->folder, outgoing);
+}
+
+static char *incoming_of(const struct folder_swap *swap, enum direction direction)
+{
+    return folder_beside(swap->folder, direction == DIRECTION_BACK ? ".back-in" : ".in");
+}
+
+/* Begins a move, or completes one that was interrupted. Returns 0 or an errno. */
+static int run_move(const struct folder_swap *swap, enum direction direction, bool begin)
+{
+    bool back = direction == DIRECTION_BACK;
+    char *incoming = incoming_of(swap, direction);
+    char *outgoing = folder_beside(swap->folder, back ? ".back-out" : ".out");
+    struct folder_move move = {.folder = swap->folder,
+                               .source = back ? swap->last : swap->next,
+                               .incoming = incoming,
+                               .outgoing = outgoing};
+    int why = 0;
+
+    if ((begin && rename(move.source, incoming) != 0) ||
+        (folder_exists(incoming) && folder_move_run(&move) != 0)) {
+        why = errno;
+    } else if (begin || folder_exists(outgoing)) {
+        conclude_move(swap, direction, outgoing);
+    }
+    free(incoming);
+    free(outgoing);
+    return why;
+}
+
+static bool is_moving(const struct folder_swap *swap, enum direction direction)
+{
+    char *incoming = incoming_of(swap, direction);
+    bool moving = folder_exists(incoming);
+
+    free(incoming);
+    return moving;
+}
+
+static int replace_failed(const struct folder_swap *swap, int why, struct err *err)
+{
+    return err_set(err, ERR_IO, "cannot replace %s: %s", swap->folder,
+                   why == EBUSY ? "it contains a mount point; mount that elsewhere"
+                                : strerror(why));
+}
+
+/* Fails if a move can be neither completed nor undone. */
+static int finish_moves(const struct folder_swap *swap, struct err *err)
+{
+    for (enum direction each = DIRECTION_COMMIT; each <= DIRECTION_BACK; each++) {
+        int why = run_move(swap, each, false);
+
+        if (why != 0 && is_moving(swap, each)) {
+            return replace_failed(swap, why, err);
+        }
+    }
+    return 0;
+}
+
+/* A seccomp filter may answer with EPERM. */
+static bool needs_move(int why)
+{
+    return why == EINVAL || why == ENOTSUP || why == ENOSYS || why == EPERM ||
+           why == EXDEV || why == EBUSY;
+}
+
+/* ---- opening ---- */
+
 /* Completes or undoes a commit or a rollback that was interrupted. */
 static void recover(const struct folder_swap *swap)
 {
     char *note = folder_swap_note(swap->last_mark);
-    const char *line = note != NULL ? strstr(note, MARK_INODE) : NULL;
-    uintmax_t good = line != NULL ? strtoumax(line + strlen(MARK_INODE), NULL, 10) : 0;
+    uintmax_t good = take_inode(note);
+    char *copy = folder_beside(swap->folder, ".copy");
 
     if (good != 0 && good == inode_of(swap->next)) {
         rename(swap->next, swap->last);
@@ -126,9 +186,11 @@ static void recover(const struct folder_swap *swap)
         rename(swap->last_mark, swap->mark);
     }
     if (access(swap->last_mark, F_OK) != 0) {
-        folder_remove(swap->last);
+        folder_discard(swap->folder, swap->last);
     }
-    folder_remove(swap->next);
+    folder_discard(swap->folder, swap->next);
+    folder_remove(copy);
+    free(copy);
     free(note);
 }
 
@@ -158,22 +220,38 @@ static int check_folder(const struct folder_swap *swap, bool adopt, struct err *
     return 0;
 }
 
+/* Otherwise the files beside the folder would be inside it. */
+static bool has_own_name(const char *folder)
+{
+    const char *slash = strrchr(folder, '/');
+    const char *name = slash != NULL ? slash + 1 : folder;
+
+    return name[0] != '\0' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+}
+
 int folder_swap_open(struct folder_swap *swap, const char *folder, bool adopt,
                      struct err *err)
 {
-    size_t len = strlen(folder);
     int rc;
 
-    while (len > 1 && folder[len - 1] == '/') {
-        len--;
+    *swap = (struct folder_swap){.folder = link_follow(folder, err)};
+    if (swap->folder == NULL) {
+        return ERR_INVALID;
     }
-    swap->folder = mem_printf("%.*s", (int)len, folder);
+    if (!has_own_name(swap->folder)) {
+        folder_swap_close(swap);
+        return err_set(err, ERR_INVALID,
+                       "\"%s\" cannot be replaced; name a subdirectory instead", folder);
+    }
     swap->next = folder_beside(swap->folder, ".new");
     swap->last = folder_beside(swap->folder, ".old");
     swap->mark = folder_beside(swap->folder, ".kvctl");
     swap->last_mark = folder_beside(swap->folder, ".old.kvctl");
-    recover(swap);
-    rc = check_folder(swap, adopt, err);
+    rc = finish_moves(swap, err);
+    if (rc == 0) {
+        recover(swap);
+        rc = check_folder(swap, adopt, err);
+    }
     if (rc != 0) {
         folder_swap_close(swap);
     }
@@ -212,66 +290,41 @@ char *folder_swap_note(const char *path)
     return note;
 }
 
-static int write_mark(const struct folder_swap *swap, const char *folder,
-                      const char *note, struct err *err)
-{
-    char *text = mem_printf(MARK_BEGINS "%s" MARK_INODE "%ju\n", note, inode_of(folder));
-    int rc = file_replace(swap->mark, text, 0600, err);
-
-    free(text);
-    return rc;
-}
+/* ---- replacing ---- */
 
 int folder_swap_relabel(const struct folder_swap *swap, const char *note, struct err *err)
 {
-    return write_mark(swap, swap->folder, note, err);
+    return write_mark(swap->mark, swap->folder, note, err);
 }
 
-static bool copy_acl(const char *from, const char *to, const char *name)
-{
-    char acl[ACL_MAX];
-    ssize_t len = lgetxattr(from, name, acl, sizeof(acl));
-
-    if (len < 0 && (errno == ENODATA || errno == ENOTSUP)) {
-        lremovexattr(to, name); /* one inherited from the parent */
-        return true;
-    }
-    return len >= 0 && lsetxattr(to, name, acl, (size_t)len, 0) == 0;
-}
-
-/* Only root can give a directory away. If the group cannot be kept either, the group that
- * it gets instead has no permissions. */
 int folder_swap_prepare(const struct folder_swap *swap, struct err *err)
 {
-    struct stat st;
-    bool exists = lstat(swap->folder, &st) == 0;
-    bool done;
-
-    folder_remove(swap->next);
-    done = mkdir(swap->next, exists ? 0700 : 0755) == 0;
-    if (done && exists) {
-        mode_t mode = (st.st_mode & ALLPERMS) | (geteuid() != 0 ? S_IRWXU : 0);
-
-        if (lchown(swap->next, st.st_uid, st.st_gid) != 0 &&
-            lchown(swap->next, (uid_t)-1, st.st_gid) != 0) {
-            mode &= ~(mode_t)(S_IRWXG | S_ISGID);
-        }
-        done = copy_acl(swap->folder, swap->next, "system.posix_acl_access") &&
-               copy_acl(swap->folder, swap->next, "system.posix_acl_default") &&
-               chmod(swap->next, mode) == 0;
+    if (finish_moves(swap, err) != 0) {
+        return ERR_IO;
     }
-    return done ? 0
-                : err_set(err, ERR_IO, "create directory %s: %s", swap->next,
-                          strerror(errno));
+    folder_discard(swap->folder, swap->next);
+    if (folder_create_like(swap->next, swap->folder) == 0) {
+        return 0;
+    }
+    return err_set(err, ERR_IO, "create directory %s: %s%s", swap->next, strerror(errno),
+                   errno == EACCES || errno == EROFS
+                       ? "; the parent must be writable, so use a subdirectory"
+                       : "");
 }
 
-static int exchange_failed(const struct folder_swap *swap, struct err *err)
+/* keep: the present folder becomes `last`. Returns 0 or an errno. */
+static int put_next_in_place(const struct folder_swap *swap, bool keep)
 {
-    return err_set(err, ERR_IO, "cannot replace %s: %s", swap->folder,
-                   errno == EBUSY ? "it is a mount point; use a subdirectory"
-                   : errno == EINVAL
-                       ? "its file system cannot exchange directories atomically"
-                       : strerror(errno));
+    if (!folder_exists(swap->folder)) {
+        return rename(swap->next, swap->folder) == 0 ? 0 : errno;
+    }
+    if (renameat2(AT_FDCWD, swap->next, AT_FDCWD, swap->folder, RENAME_EXCHANGE) != 0) {
+        return needs_move(errno) ? run_move(swap, DIRECTION_COMMIT, true) : errno;
+    }
+    if (keep) {
+        rename(swap->next, swap->last);
+    }
+    return 0;
 }
 
 int folder_swap_commit(struct folder_swap *swap, const char *note, struct err *err)
@@ -280,36 +333,50 @@ int folder_swap_commit(struct folder_swap *swap, const char *note, struct err *e
     bool kept = !on_trial && folder_swap_has_last(swap) &&
                 rename(swap->mark, swap->last_mark) == 0;
     bool marked = access(swap->mark, F_OK) == 0;
-    int rc = write_mark(swap, swap->next, note, err);
+    int rc = write_mark(swap->mark, swap->next, note, err);
+    int why = rc == 0 ? put_next_in_place(swap, kept) : 0;
 
-    if (rc == 0 &&
-        renameat2(AT_FDCWD, swap->next, AT_FDCWD, swap->folder, RENAME_EXCHANGE) != 0 &&
-        (errno != ENOENT || rename(swap->next, swap->folder) != 0)) {
-        rc = exchange_failed(swap, err);
+    if (why != 0) {
+        rc = replace_failed(swap, why, err);
     }
-    if (kept) {
-        rename(rc == 0 ? swap->next : swap->last_mark, rc == 0 ? swap->last : swap->mark);
-    } else if (rc != 0 && !marked) {
-        unlink(swap->mark);
+    if (rc != 0 && !is_moving(swap, DIRECTION_COMMIT)) {
+        if (kept) {
+            rename(swap->last_mark, swap->mark);
+        } else if (!marked) {
+            unlink(swap->mark);
+        }
     }
-    sync_parent(swap->folder);
-    folder_remove(swap->next);
+    file_sync_parent(swap->folder);
+    folder_discard(swap->folder, swap->next);
     return rc;
 }
 
 void folder_swap_settle(struct folder_swap *swap)
 {
     unlink(swap->last_mark);
-    folder_remove(swap->last);
+    folder_discard(swap->folder, swap->last);
 }
 
 int folder_swap_back(struct folder_swap *swap, struct err *err)
 {
-    if (renameat2(AT_FDCWD, swap->last, AT_FDCWD, swap->folder, RENAME_EXCHANGE) != 0 ||
-        rename(swap->last_mark, swap->mark) != 0) {
-        return exchange_failed(swap, err);
+    bool begun = is_moving(swap, DIRECTION_BACK);
+    int why = 0;
+
+    if (finish_moves(swap, err) != 0) {
+        return ERR_IO;
     }
-    sync_parent(swap->folder);
-    folder_remove(swap->last);
+    if (begun && !folder_exists(swap->last)) {
+        return 0; /* an earlier call has now been completed */
+    }
+    if (renameat2(AT_FDCWD, swap->last, AT_FDCWD, swap->folder, RENAME_EXCHANGE) != 0) {
+        why = needs_move(errno) ? run_move(swap, DIRECTION_BACK, true) : errno;
+    } else if (rename(swap->last_mark, swap->mark) != 0) {
+        why = errno;
+    }
+    if (why != 0) {
+        return replace_failed(swap, why, err);
+    }
+    file_sync_parent(swap->folder);
+    folder_discard(swap->folder, swap->last);
     return 0;
 }

@@ -1,5 +1,5 @@
 /* A folder that is replaced as a whole: readers see the old files or the new ones, never
- * a mixture.
+ * a mixture. folder_move.h describes the exceptions.
  *
  *     DIR            what readers see
  *     .DIR.new       the next one, while it is written
@@ -18,18 +18,12 @@
 #include <sys/types.h>
 
 #include "base/err.h"
-
-/* A folder and all below; links are removed, not followed. */
-void folder_remove(const char *path);
-
-/* ".<name><suffix>" beside the folder; to be freed. */
-char *folder_beside(const char *folder, const char *suffix);
-
-/* Replaces a file atomically and durably. The umask applies to mode. ERR_IO. */
-int file_replace(const char *path, const char *text, mode_t mode, struct err *err);
+#include "cli/files/file_replace.h"
+#include "cli/files/folder_copy.h"
+#include "cli/files/folder_move.h"
 
 struct folder_swap {
-    char *folder; /* without trailing slashes */
+    char *folder; /* without trailing slashes; the target, if a link was named */
     char *next;   /* where the next one is to be written */
     char *last;   /* where the one before is, while there is a way back */
     char *mark;

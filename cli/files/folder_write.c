@@ -15,6 +15,8 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/files/file_replace.h"
+#include "cli/files/links.h"
 
 #define SYNC_SINGLY 16 /* files that wait for the disk one by one */
 
@@ -68,33 +70,40 @@ int tree_path_check(struct slice path, struct err *err)
     return 0;
 }
 
-static int compare_texts(const void *a, const void *b)
+static int compare_paths(const void *a, const void *b)
 {
-    return strcmp(*(char *const *)a, *(char *const *)b);
+    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
 }
 
 /* A path whose parent is also a path cannot be written: the parent would be a file and a
  * folder at once. */
-static int check_parents(const struct tree_writer *w, struct err *err)
+static int check_parents(struct slice path, const struct slice *paths, size_t n,
+                         struct err *err)
 {
-    char parent[PATH_MAX];
-    const char *wanted = parent;
+    for (size_t len = 0; len < path.len; len++) {
+        struct slice parent = slice_of(path.ptr, len);
 
-    for (size_t i = 0; i < w->n; i++) {
-        const char *path = w->paths[i];
-
-        for (const char *slash = strchr(path, '/'); slash != NULL;
-             slash = strchr(slash + 1, '/')) {
-            snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path), path);
-            if (bsearch(&wanted, w->paths, w->n, sizeof(*w->paths), compare_texts) !=
-                NULL) {
-                return err_set(err, ERR_INVALID,
-                               "\"%s\" would be a file and the folder of \"%s\"", parent,
-                               path);
-            }
+        if (path.ptr[len] == '/' &&
+            bsearch(&parent, paths, n, sizeof(*paths), compare_paths) != NULL) {
+            return err_set(
+                err, ERR_INVALID, "\"%.*s\" would be a file and the folder of \"%.*s\"",
+                (int)len, (const char *)path.ptr, (int)path.len, (const char *)path.ptr);
         }
     }
     return 0;
+}
+
+int tree_paths_check(const struct slice *paths, size_t n, struct err *err)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = tree_path_check(paths[i], err);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = check_parents(paths[i], paths, n, err);
+    }
+    return rc;
 }
 
 static int check_existing(const struct tree_writer *w, struct err *err)
@@ -218,11 +227,31 @@ static void temporary_name(size_t i, char out[TEMPORARY_MAX])
 
 /* ---- life ---- */
 
+static int create_root(const char *folder, struct err *err)
+{
+    char *target = link_follow(folder, err);
+    int rc = 0;
+
+    if (target == NULL && access(folder, F_OK) == 0) {
+        (void)fprintf(stderr, "warning: following another user's symbolic link at %s\n",
+                      folder);
+        return 0;
+    }
+    if (target == NULL) {
+        return ERR_INVALID;
+    }
+    if (mkdir(target, 0777) != 0 && errno != EEXIST) {
+        rc = err_set(err, ERR_IO, "create directory %s: %s", target, strerror(errno));
+    }
+    free(target);
+    return rc;
+}
+
 int tree_writer_open(const char *folder, const struct slice *paths, size_t n,
                      bool overwrite, struct tree_writer **out, struct err *err)
 {
     struct tree_writer *w = mem_zero(sizeof(*w));
-    int rc = 0;
+    int rc = tree_paths_check(paths, n, err);
 
     *w = (struct tree_writer){.folder = mem_strdup(folder),
                               .root = -1,
@@ -232,17 +261,15 @@ int tree_writer_open(const char *folder, const struct slice *paths, size_t n,
                               .overwrite = overwrite,
                               .open_fd = -1};
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = tree_path_check(paths[i], err);
         w->paths[i] = mem_printf("%.*s", (int)paths[i].len, (const char *)paths[i].ptr);
         w->n++;
-        CHECK(i == 0 || strcmp(w->paths[i - 1], w->paths[i]) < 0 || rc != 0);
+        CHECK(i == 0 || strcmp(w->paths[i - 1], w->paths[i]) < 0);
     }
-    rc = rc == 0 ? check_parents(w, err) : rc;
     if (rc != 0) {
         goto fail;
     }
-    if (mkdir(folder, 0777) != 0 && errno != EEXIST) {
-        rc = err_set(err, ERR_IO, "create directory %s: %s", folder, strerror(errno));
+    rc = create_root(folder, err);
+    if (rc != 0) {
         goto fail;
     }
     w->root = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -308,7 +335,10 @@ int tree_writer_add(struct tree_writer *w, size_t i, struct slice content, mode_
         rc = err_set(err, ERR_IO, "write %s/%s: %s", w->folder, w->paths[i],
                      strerror(errno));
     }
-    close(fd);
+    if (close(fd) != 0 && rc == 0) { /* NFS reports a full disk here */
+        rc = err_set(err, ERR_IO, "write %s/%s: %s", w->folder, w->paths[i],
+                     strerror(errno));
+    }
     return rc;
 }
 
@@ -372,8 +402,11 @@ static int rename_temporary(struct tree_writer *w, size_t i, struct err *err)
         return folder;
     }
     temporary_name(i, name);
-    if (renameat2(folder, name, folder, name_of(w->paths[i]),
-                  w->overwrite ? 0 : RENAME_NOREPLACE) != 0) {
+    if (w->overwrite) {
+        link_warn_replaced(w->root, w->folder, w->paths[i]);
+    }
+    if ((w->overwrite ? renameat(folder, name, folder, name_of(w->paths[i]))
+                      : file_rename_new(folder, name, name_of(w->paths[i]))) != 0) {
         return err_set(err, ERR_IO, "rename a file to %s/%s: %s", w->folder, w->paths[i],
                        strerror(errno));
     }
@@ -417,7 +450,8 @@ int tree_writer_commit(struct tree_writer *w, struct err *err)
         bool last = i + 1 == w->n || !same_folder(w->paths[i], w->paths[i + 1]);
 
         rc = rename_temporary(w, i, err);
-        if (rc == 0 && last && !sync_together(w) && fsync(w->open_fd) != 0) {
+        if (rc == 0 && last && !sync_together(w) &&
+            file_sync_directory(w->open_fd) != 0) {
             rc = err_set(err, ERR_IO, "sync the directory of %s/%s: %s", w->folder,
                          w->paths[i], strerror(errno));
         }

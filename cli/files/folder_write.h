@@ -16,6 +16,9 @@ struct tree_writer;
  * zero bytes, names that no file system takes. ERR_INVALID says which. */
 int tree_path_check(struct slice path, struct err *err);
 
+/* The checks of tree_writer_open that need no disk. */
+int tree_paths_check(const struct slice *paths, size_t n, struct err *err);
+
 /* paths[n] in the order of bytes, each one checked here; no path may be another's folder.
  * The folder is made when it is missing. Files that exist are refused unless overwrite.
  */

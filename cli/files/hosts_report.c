@@ -34,11 +34,13 @@ const char *const host_state_names[HOST_UNKNOWN] = {
 struct entry {
     const char *prefix;
     char *key;
-    bool written; /* thread only, like the next two */
+    bool written; /* thread only, like the next three */
+    bool refused; /* the last write was */
     bool unreadable;
     int64_t rev; /* of the last write; 0: unknown */
     char *value; /* NULL: there is nothing to report yet */
     bool dirty;  /* not written yet */
+    bool urgent; /* it names a problem that the pointers do not reveal */
 };
 
 struct hosts_report {
@@ -150,6 +152,7 @@ static int write_entry(struct hosts_report *report, struct entry *entry,
         rc = put_entry(report, entry, value, &written, &error);
     }
     entry->written = rc == 0;
+    entry->refused = rc == KVD_REFUSED;
     if (rc == 0) {
         warn_if_shared(report, entry, written);
         kvd_result_free(written);
@@ -230,11 +233,26 @@ static void check_entries(struct hosts_report *report)
     }
 }
 
+/* An older report would pass for the current one, so the host must not appear connected
+ * while it cannot replace it. */
+static bool is_silenced(struct hosts_report *report)
+{
+    bool silenced = false;
+
+    pthread_mutex_lock(&report->mutex);
+    for (size_t i = 0; i < report->n; i++) {
+        silenced |= report->entries[i].refused && report->entries[i].urgent;
+    }
+    pthread_mutex_unlock(&report->mutex);
+    return silenced;
+}
+
 /* Renews the lease, so that a reporting host always appears connected, and writes the
  * changed reports. Returns the time until the next call is due. */
 static int64_t publish(struct hosts_report *report)
 {
-    int rc = renew_lease(report);
+    bool silenced = is_silenced(report);
+    int rc = silenced ? 0 : renew_lease(report);
 
     if (rc == 0) {
         check_entries(report);
@@ -246,6 +264,9 @@ static int64_t publish(struct hosts_report *report)
             rc = write_entry(report, &report->entries[i], value);
             free(value);
         }
+    }
+    if (silenced && rc == 0 && !is_silenced(report)) {
+        rc = renew_lease(report);
     }
     return rc == 0 || rc == KVD_REFUSED
                ? RENEW_MS
@@ -333,12 +354,28 @@ static void set_entry(struct hosts_report *report, struct entry *entry,
     }
     free(entry->value);
     entry->value = value;
+    entry->urgent = layer->why[0] != '\0' &&
+                    (layer->wanted.len == 0 || slice_eq(layer->wanted, layer->release));
 }
 
-/* A failure is attributed to the layers that changed, or to all if none did. */
+static bool same_releases(const struct hosts_report *report,
+                          const struct host_status *status)
+{
+    for (size_t i = 0; i < report->n; i++) {
+        const char *prefix = report->entries[i].prefix;
+
+        if (!slice_eq(config_release_id(status->now, prefix),
+                      config_release_id(status->wanted, prefix))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A failure is attributed to the layers whose release changed, or to all if none did. */
 void hosts_report_set(struct hosts_report *report, const struct host_status *status)
 {
-    bool all = config_same_layers(status->wanted, status->now);
+    bool all = same_releases(report, status);
 
     pthread_mutex_lock(&report->mutex);
     for (size_t i = 0; i < report->n; i++) {

@@ -30,8 +30,9 @@ struct kvd_config {
     struct arena arena; /* holds the strings */
     struct config_follow *follow;
     struct hosts_report *report;
-    struct config_install backup; /* thread only, like the next two */
+    struct config_install backup; /* thread only, like the next three */
     struct config_version active; /* the active version */
+    bool unsaved;                 /* only the backup has failed in this round */
     struct err last_error;        /* suppresses repeated messages */
 
     pthread_mutex_t mutex; /* protects the fields below */
@@ -119,23 +120,24 @@ static void activate(struct kvd_config *config, const struct config_version *ver
     kvd_files_free(before);
 }
 
-static void write_backup(struct kvd_config *config, const struct kvd_files *files)
+static int write_backup(struct kvd_config *config, const struct kvd_files *files,
+                        struct err *err)
 {
     struct config_install *backup = &config->backup;
-    struct err err = {0};
     int rc;
 
     if (backup->swap.folder == NULL ||
         (backup->now.known && /* modes are irrelevant here */
          strcmp(backup->now.digest.sum, config->active.digest.sum) == 0)) {
-        return;
+        return 0;
     }
-    rc = folder_swap_prepare(&backup->swap, &err);
-    rc = rc == 0 ? memory_files_write(files, backup->swap.next, &err) : rc;
-    rc = rc == 0 ? config_install_commit(backup, &config->active, false, &err) : rc;
+    rc = folder_swap_prepare(&backup->swap, err);
+    rc = rc == 0 ? memory_files_write(files, backup->swap.next, err) : rc;
+    rc = rc == 0 ? config_install_commit(backup, &config->active, false, err) : rc;
     if (rc != 0) {
-        report_error(config, "The backup was not updated", &err);
+        report_error(config, "The backup was not updated", err);
     }
+    return rc;
 }
 
 /* Falls back to the backup while no version is active. */
@@ -204,8 +206,9 @@ static int on_take(void *owner, struct layers *layers, struct err *err)
     }
     activate(config, &version, files);
     hosts_report_set_state(config->report, HOST_RUNS, &version, &version, "");
-    write_backup(config, files);
-    return 0;
+    rc = write_backup(config, files, err);
+    config->unsaved = rc != 0;
+    return rc; /* the follower retries */
 }
 
 static void on_fail(void *owner, const struct config_version *wanted,
@@ -214,12 +217,16 @@ static void on_fail(void *owner, const struct config_version *wanted,
     struct kvd_config *config = owner;
     bool unreachable = why->code == ERR_NETWORK || why->code == ERR_TIMEOUT;
 
+    if (config->unsaved) {
+        config->unsaved = false;
+        return;
+    }
     if (!has_files(config)) {
         use_backup(config, unreachable ? NULL : wanted, why);
         return;
     }
     report_error(config, "Keeping the current configuration", why);
-    if (!unreachable && config_differs(wanted, &config->active)) {
+    if (!unreachable && !config_is_damaged(wanted, &config->active, why->code)) {
         hosts_report_set_state(config->report, HOST_REFUSED, &config->active, wanted,
                                why->text);
     }

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "cli/files/json_text.h"
+#include "cli/lib/refusal.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
 
@@ -73,18 +74,23 @@ int release_manifest_read(struct client *client, struct slice release, int64_t r
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__RangeResponse *res;
+    struct err why = {0};
     int rc;
 
     *out = (struct release_manifest){.key = release_manifest_key(release, arena)};
     request.key = api_bytes(out->key);
     request.revision = rev;
-    rc = client_call(client, &client_range, &request.base, arena, &res, err);
+    rc = client_call(client, &client_range, &request.base, arena, &res, &why);
     if (rc == 0 && res->n_kvs == 1) {
         release_manifest_parse(
             out, slice_of(res->kvs[0]->value.data, res->kvs[0]->value.len), arena);
         out->revision = res->kvs[0]->mod_revision;
     }
-    return rc == ERR_REFUSED ? 0 : rc;
+    if (rc == 0 ||
+        (rc == ERR_REFUSED && refusal_in(why.text) == REFUSAL_PERMISSION_DENIED)) {
+        return 0;
+    }
+    return err_set(err, rc, "%s", why.text);
 }
 
 bool release_is_complete(const struct release_manifest *manifest, size_t files,

@@ -128,7 +128,7 @@ static int render(struct filter *filter, const char *name, const struct filter_f
 
     arena_init(&arena, LIMIT_CLIENT_ARENA);
     rc = template_parse(&template, name, file->content, &arena, err);
-    if (rc == 0 && template.warning.code != 0) {
+    if (rc == 0 && template.warning.code != 0 && !filter->options.quiet) {
         if (file->secret) {
             conceal(name, ERR_INVALID, &template.warning);
         }
@@ -182,6 +182,17 @@ const struct values_read *filter_reads(const struct filter *filter, size_t *n)
 {
     *n = filter->values.n;
     return filter->values.reads;
+}
+
+int filter_check_reads(const struct filter *filter, struct err *err)
+{
+    if (filter->values.n > FILTER_READS_MAX) {
+        return err_set(err, ERR_TOO_BIG,
+                       "templates read %zu keys and prefixes, but the limit is %d; "
+                       "{{each /PREFIX/}} counts as one",
+                       filter->values.n, FILTER_READS_MAX);
+    }
+    return 0;
 }
 
 void filter_sum_values(const struct filter *filter, char text[RELEASE_SUM_TEXT])

@@ -25,7 +25,9 @@
 #include "cli/filter/values.h"
 #include "cli/option.h"
 
-#define FILTER_TEMPLATE ".kvt"
+#define FILTER_TEMPLATE  ".kvt"
+#define FILTER_READS_MAX 256 /* keys and prefixes that a host watches for its templates  \
+                              */
 
 struct filter_pipe {
     const char *suffix;  /* ".age" */
@@ -34,6 +36,7 @@ struct filter_pipe {
 
 struct filter_options {
     bool render;
+    bool quiet; /* prints no warnings */
     const struct filter_pipe *pipes;
     size_t n_pipes;
     const char *host;     /* the name of this host */
@@ -80,6 +83,9 @@ int filter_apply(struct filter *filter, struct filter_file *file, struct err *er
  * matched nothing: a change to any of them can change the output. Valid until the next
  * call. */
 const struct values_read *filter_reads(const struct filter *filter, size_t *n);
+
+/* Returns ERR_TOO_BIG if there are more than FILTER_READS_MAX of them. */
+int filter_check_reads(const struct filter *filter, struct err *err);
 
 /* Hashes those keys with their values. */
 void filter_sum_values(const struct filter *filter, char text[RELEASE_SUM_TEXT]);

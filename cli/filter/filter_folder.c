@@ -110,6 +110,29 @@ int filter_choose(struct filter *filter, struct layers *layers, struct err *err)
     return rc;
 }
 
+int filter_check_names(struct filter *filter, const struct slice *paths, size_t n,
+                       struct err *err)
+{
+    struct layers layers = {.files = mem_zero((n + 1) * sizeof(*layers.files)),
+                            .n_files = n};
+    struct writing w = {.filter = filter, .layers = &layers};
+    int rc = tree_paths_check(paths, n, err);
+
+    for (size_t i = 0; i < n; i++) {
+        layers.files[i].path = paths[i];
+    }
+    if (rc == 0) {
+        rc = find_names(&w, err);
+    }
+    if (rc == 0) {
+        rc = tree_paths_check(w.names, w.n, err);
+    }
+    free(w.names);
+    free(w.indexes);
+    free(layers.files);
+    return rc;
+}
+
 static int write_file(void *owner, const struct layer_content *content, struct err *err)
 {
     struct writing *w = owner;

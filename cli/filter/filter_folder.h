@@ -15,6 +15,11 @@ struct filter_written {
  * does. */
 int filter_choose(struct filter *filter, struct layers *layers, struct err *err);
 
+/* Returns ERR_INVALID if a host could not write one layer with these sorted paths, before
+ * or after filtering. Does not use the disk. */
+int filter_check_names(struct filter *filter, const struct slice *paths, size_t n,
+                       struct err *err);
+
 /* Like layers_write, but filters each file. If output names collide, the highest layer
  * takes precedence: server.conf replaces a server.conf.kvt of a lower layer. A collision
  * within one layer returns ERR_INVALID. Other errors are those of layers_read and

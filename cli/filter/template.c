@@ -9,9 +9,11 @@
 
 #include "base/array.h"
 #include "base/check.h"
+#include "base/invisible.h"
 #include "base/mem.h"
 #include "cli/env_file.h"
 #include "cli/files/layout.h"
+#include "cli/load/list_order.h"
 #include "cli/print/literal.h"
 #include "cli/print/quote.h"
 
@@ -253,6 +255,15 @@ static bool has_invisible(struct slice key)
     return false;
 }
 
+/* Only a warning, because hosts must keep rendering the releases that are stored. */
+static void check_visible(struct parser *p, struct slice key, struct slice placeholder)
+{
+    if (p->template->warning.code == 0 && invisible_find(key) != 0) {
+        refuse(p, placeholder, "has an invisible character in its key",
+               &p->template->warning);
+    }
+}
+
 static int parse_each(struct parser *p, struct slice placeholder, struct err *err)
 {
     static const size_t word = sizeof("each ") - 1;
@@ -266,6 +277,7 @@ static int parse_each(struct parser *p, struct slice placeholder, struct err *er
     if (p->in_each) {
         return refuse(p, placeholder, "cannot be nested", err);
     }
+    check_visible(p, prefix, placeholder);
     p->in_each = true;
     p->each = p->n;
     add_part(p, PART_EACH, prefix);
@@ -316,6 +328,7 @@ static int parse_key(struct parser *p, struct slice placeholder, struct err *err
     if (has_invisible(key)) {
         return refuse(p, placeholder, "has an invisible character in its key", err);
     }
+    check_visible(p, key, placeholder);
     part = add_part(p, PART_KEY, key);
     if (bar != NULL) {
         struct slice written = slice_of(bar + 1, placeholder.len - len - 1);
@@ -646,33 +659,48 @@ static int render_part(struct renderer *r, const struct template_part *part,
     return rc == 0 ? insert(r, part, text, err) : rc;
 }
 
+/* The caller frees the indexes. */
+static size_t *order_of(const struct values_read *read)
+{
+    struct slice *keys = mem_alloc((read->n + 1) * sizeof(*keys));
+    size_t *order;
+
+    for (size_t i = 0; i < read->n; i++) {
+        keys[i] = read->values[i].key;
+    }
+    order = list_order(keys, read->n, read->key.len);
+    free(keys);
+    return order;
+}
+
 /* Renders the parts between each and end once per key. */
 static int render_each(struct renderer *r, const struct template_part *each,
                        struct err *err)
 {
     const struct template_part *end = &r->template->parts[each->end];
     struct values_read read;
+    size_t *order;
     int rc = values_find(r->values, each->text, true, &read, err);
 
     if (rc != 0) {
         return err_prefix(err, rc, "%s:%zu", r->template->name, each->line);
     }
-    for (size_t i = 0; i < read.n; i++) {
-        struct slice key = read.values[i].key;
+    order = order_of(&read);
+    for (size_t i = 0; rc == 0 && i < read.n; i++) {
+        const struct value *item = &read.values[order[i]];
+        struct slice key = item->key;
 
-        if (read.values[i].value.len == 0 && key.ptr[key.len - 1] == '/') {
+        if (item->value.len == 0 && key.ptr[key.len - 1] == '/') {
             continue; /* a folder key, as Consul has them */
         }
         r->name = slice_of(key.ptr + each->text.len, key.len - each->text.len);
-        r->value = read.values[i].value;
-        for (const struct template_part *part = each + 1; part < end; part++) {
+        r->value = item->value;
+        for (const struct template_part *part = each + 1; rc == 0 && part < end; part++) {
             rc = render_part(r, part, err);
-            if (rc != 0) {
-                return rc;
-            }
         }
     }
-    return 0;
+    free(order);
+    return rc;
 }
 
 int template_render(const struct template *template, struct values *values,

@@ -2,8 +2,9 @@
  *
  *   {{/db/host}}               the value of a required key
  *   {{/db/host|localhost}}     the value of a key, or a default if it is missing
- *   {{each /web/}}...{{end}}   repeated for each key under /web/, in key order; inside,
- *                              {{value}} is its value and {{name}} the rest of the key
+ *   {{each /web/}}...{{end}}   repeated for each key under /web/, in key order except
+ *                              for lists (cli/load/list_order.h); inside, {{value}} is
+ *                              its value and {{name}} the rest of the key
  *   {{host}}                   the name of this host
  *   {{"{{"}}                   two opening braces
  *
@@ -31,7 +32,7 @@ struct template
     const char *name; /* for messages: NAME:LINE */
     bool is_env;      /* reject values with line breaks; set after parsing */
     bool has_filter;  /* a default is certainly a filter; do not publish the template */
-    /* The first filter, or else the first default that may be one; code 0: none. */
+    /* The first filter, or else the first doubtful placeholder; code 0: none. */
     struct err warning;
     struct template_part *parts; /* private */
     size_t n;                    /* private */

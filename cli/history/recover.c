@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "base/slice.h"
+#include "cli/errors.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
@@ -132,7 +133,7 @@ static int commit_batch(struct recover *recover, const struct recover_key *keys,
     if (rc == 0 && !result->succeeded) {
         (void)snprintf(error->text, sizeof(error->text),
                        "other clients keep changing these keys");
-        rc = KVD_EXISTS;
+        rc = ERR_CONFLICT;
     } else if (rc == KVD_TOO_BIG && n == 1) {
         /* A value of the maximum size leaves no space for the condition. */
         const struct kvd_put_options options = {.lease = keys->lease};
@@ -200,7 +201,7 @@ int recover_keys(struct recover *recover, const struct recover_key *keys, size_t
         size_t count = batch_size(recover, keys + at, n - at);
         struct kvd_error error;
         int rc = run_batch(recover, keys + at, count, &error);
-        bool transient = rc == KVD_EXISTS || rc == KVD_NOT_FOUND || rc == KVD_UNKNOWN;
+        bool transient = rc == ERR_CONFLICT || rc == KVD_NOT_FOUND || rc == KVD_UNKNOWN;
 
         if (rc == 0) {
             at += count;

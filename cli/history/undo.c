@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "cli/errors.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
@@ -35,12 +36,12 @@ static int refuse_changed(struct undo *undo, struct kvd_bytes key, struct err *e
     }
     name = quote_unless_plain(slice_of(key.ptr, key.len));
     when = changed > 0 ? mem_printf(", at revision %" PRId64, changed) : mem_strdup("");
-    err_set(err, KVD_EXISTS, "%s has since been changed%s%s%s", name,
+    err_set(err, ERR_CONFLICT, "%s has since been changed%s%s%s", name,
             *last_writer_name(&writer) != '\0' ? " by " : "", last_writer_name(&writer),
             when);
     free(name);
     free(when);
-    return KVD_EXISTS;
+    return ERR_CONFLICT;
 }
 
 /* ---- finding the keys ---- */
@@ -498,7 +499,7 @@ int undo_do(struct undo *undo, struct err *err)
         } else if ((rc == KVD_NOT_FOUND || rc == KVD_UNKNOWN) && tries < TRIES) {
             rc = 0;
         } else if (rc == 0 && tries == TRIES) {
-            rc = err_set(err, KVD_EXISTS,
+            rc = err_set(err, ERR_CONFLICT,
                          "the keys keep changing concurrently; try again");
         }
     }

@@ -49,8 +49,8 @@ int undo_open(struct undo *undo, struct session *session, const struct key_range
               int64_t revision, struct err *err);
 void undo_close(struct undo *undo);
 
-/* `each` may be NULL. Returns KVD_EXISTS, naming the user, if a key has changed since, or
- * an error of preflight_check. */
+/* `each` may be NULL. Returns ERR_CONFLICT, naming the user, if a key has changed since,
+ * or an error of preflight_check. */
 int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err);
 int undo_do(struct undo *undo, struct err *err);
 

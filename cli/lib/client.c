@@ -141,6 +141,8 @@ const struct client_method client_revision_at =
     METHOD("kvd.v1", "History", "RevisionAt", kvd__v1__revision_at_response, true);
 const struct client_method client_list_timelines =
     METHOD("kvd.v1", "History", "ListTimelines", kvd__v1__list_timelines_response, true);
+const struct client_method client_replay =
+    METHOD("kvd.v1", "History", "Replay", kvd__v1__replay_response, true);
 /* Advancing twice is harmless. */
 const struct client_method client_advance_revision = METHOD(
     "kvd.v1", "History", "AdvanceRevision", kvd__v1__advance_revision_response, true);

@@ -77,7 +77,8 @@ extern const struct client_method client_changes; /* kvd.v1.History */
 extern const struct client_method client_revision_at;
 extern const struct client_method client_list_timelines;
 extern const struct client_method client_advance_revision;
-extern const struct client_method client_notes; /* kvd.v1.Diagnosis */
+extern const struct client_method client_replay; /* for client_stream */
+extern const struct client_method client_notes;  /* kvd.v1.Diagnosis */
 extern const struct client_method client_report;
 extern const struct client_method client_top;
 extern const struct client_method client_disk_usage;
@@ -180,7 +181,8 @@ struct cluster_identity {
 struct cluster_identity client_identify(struct client *client);
 
 /* Restricts the client to a cluster, before its first call. report is called on the I/O
- * thread when a long-running client finds only unrelated clusters at its endpoints. */
+ * thread when a long-running client finds only unrelated clusters at its endpoints, or
+ * cannot reconnect because of a certificate. */
 void client_expect(struct client *client, struct cluster_identity identity,
                    void (*report)(const char *why));
 

@@ -1,8 +1,8 @@
 /* Happy path: a third of the TTL is over, a request goes out, the answer comes and moves
- * the moment of loss. While a renewal is unanswered no other is sent for that lease, so
- * an answer belongs to the last request. What can fail: the stream is lost, or an answer
- * does not come: the next endpoint is asked, until the timer of the loss is due. An
- * answer that says TTL 0 is the end. */
+ * the moment of loss. An answer counts for the oldest unanswered request with its ID; a
+ * lease that was adopted again can have several. What can fail: the stream is lost, or an
+ * answer does not come: the next endpoint is asked, until the timer of the loss is due.
+ * An answer that says TTL 0 is the end. */
 #include "cli/lib/keepalive.h"
 
 #include <pthread.h>
@@ -16,12 +16,21 @@
 #include "rpc.pb-c.h"
 
 #define RENEWALS_PER_TTL 3
-#define TRIES_PER_TTL    6 /* an answer that takes longer is asked for elsewhere */
+#define TRIES_PER_TTL    6  /* an answer that takes longer is asked for elsewhere */
+#define GROUP_MAX        64 /* renewals that are sent together */
+
+/* A request on the current stream. It stays when its lease is removed. */
+struct unanswered {
+    struct list link;
+    int64_t id;
+    int64_t sent_ms;
+};
 
 struct keeper {
     struct client *client;
     pthread_mutex_t lock;
-    struct list leases; /* the I/O thread's, as what follows */
+    struct list leases;     /* last renewed last; the I/O thread's, as what follows */
+    struct list unanswered; /* oldest first */
     struct feed feed;
     bool feeding;
 };
@@ -32,6 +41,7 @@ struct keeper *keeper_new(struct client *client)
 
     keeper->client = client;
     list_init(&keeper->leases);
+    list_init(&keeper->unanswered);
     pthread_mutex_init(&keeper->lock, NULL);
     return keeper;
 }
@@ -39,8 +49,42 @@ struct keeper *keeper_new(struct client *client)
 void keeper_free(struct keeper *keeper)
 {
     CHECK(list_empty(&keeper->leases) && !keeper->feeding);
-    pthread_mutex_destroy(&keeper->lock);
+    CHECK(pthread_mutex_destroy(&keeper->lock) == 0);
     free(keeper);
+}
+
+/* ---- unanswered requests ---- */
+
+static void unanswered_add(struct keeper *keeper, int64_t id, int64_t sent_ms)
+{
+    struct unanswered *request = mem_alloc(sizeof(*request));
+
+    *request = (struct unanswered){.id = id, .sent_ms = sent_ms};
+    list_add_tail(&keeper->unanswered, &request->link);
+}
+
+/* Removes the oldest request for this lease. Returns when it was sent, or 0. */
+static int64_t unanswered_take(struct keeper *keeper, int64_t id)
+{
+    LIST_FOREACH (at, &keeper->unanswered) {
+        struct unanswered *request = container_of(at, struct unanswered, link);
+        int64_t sent_ms = request->sent_ms;
+
+        if (request->id == id) {
+            list_del(at);
+            free(request);
+            return sent_ms;
+        }
+    }
+    return 0;
+}
+
+static void unanswered_clear(struct keeper *keeper)
+{
+    LIST_FOREACH_SAFE (at, &keeper->unanswered) {
+        free(container_of(at, struct unanswered, link));
+    }
+    list_init(&keeper->unanswered);
 }
 
 /* ---- one lease ---- */
@@ -58,6 +102,7 @@ static void stop_when_empty(struct keeper *keeper)
     if (list_empty(&keeper->leases) && keeper->feeding) {
         keeper->feeding = false;
         feed_stop(&keeper->feed);
+        unanswered_clear(keeper);
     }
 }
 
@@ -91,6 +136,8 @@ static void renewed(struct kept *kept, int64_t ttl_ms, int64_t sent_ms)
 
     kept->ttl_ms = ttl_ms;
     kept->sent_ms = 0;
+    list_del(&kept->link);
+    list_add_tail(&kept->keeper->leases, &kept->link);
     pthread_mutex_lock(&kept->keeper->lock);
     kept->until_ms = sent_ms + ttl_ms - kept->margin_ms;
     pthread_mutex_unlock(&kept->keeper->lock);
@@ -111,15 +158,35 @@ static void send_renewal(struct kept *kept)
     }
     request.id = kept->id;
     kept->sent_ms = clock_ms();
+    unanswered_add(keeper, kept->id, kept->sent_ms);
     io_set_timer(client_io(keeper->client), &kept->overdue,
                  kept->sent_ms + kept->ttl_ms / TRIES_PER_TTL);
     feed_send(&keeper->feed, slice_of(bytes, etcdserverpb__lease_keep_alive_request__pack(
                                                  &request, bytes)));
 }
 
+/* Renewals that arrive together share one write to the Raft log. So the leases that are
+ * past half of their interval are renewed early, and from then on are due together. */
 static void on_renew_due(struct io_task *task)
 {
-    send_renewal(container_of(task, struct kept, renew));
+    struct kept *due = container_of(task, struct kept, renew);
+    struct keeper *keeper = due->keeper;
+    int64_t now_ms = clock_ms();
+    size_t group = 1;
+
+    send_renewal(due);
+    LIST_FOREACH_SAFE (at, &keeper->leases) {
+        struct kept *kept = container_of(at, struct kept, link);
+
+        if (kept->renew.waiting &&
+            kept->renew.due_ms - now_ms <= kept->ttl_ms / kept->renewals / 2) {
+            io_clear_timer(&kept->renew);
+            send_renewal(kept);
+            if (++group == GROUP_MAX) {
+                break;
+            }
+        }
+    }
 }
 
 static void on_overdue(struct io_task *task)
@@ -145,12 +212,12 @@ static void on_opened(struct feed *feed)
     }
 }
 
-static struct kept *find(const struct keeper *keeper, int64_t id)
+static struct kept *find(const struct keeper *keeper, int64_t id, int64_t sent_ms)
 {
     LIST_FOREACH (at, &keeper->leases) {
         struct kept *kept = container_of(at, struct kept, link);
 
-        if (kept->id == id) {
+        if (kept->id == id && kept->sent_ms == sent_ms) {
             return kept;
         }
     }
@@ -160,14 +227,15 @@ static struct kept *find(const struct keeper *keeper, int64_t id)
 static void answered(struct keeper *keeper,
                      const Etcdserverpb__LeaseKeepAliveResponse *res)
 {
-    struct kept *kept = find(keeper, res->id);
+    int64_t sent_ms = unanswered_take(keeper, res->id);
+    struct kept *kept = find(keeper, res->id, sent_ms);
     struct err why;
 
-    if (kept == NULL || kept->sent_ms == 0) {
+    if (kept == NULL || sent_ms == 0) {
         return; /* it was removed meanwhile */
     }
     if (res->ttl > 0) {
-        renewed(kept, res->ttl * 1000, kept->sent_ms);
+        renewed(kept, res->ttl * 1000, sent_ms);
         return;
     }
     err_set(&why, ERR_NOT_FOUND, "lease %016llx has expired or was revoked",
@@ -197,6 +265,7 @@ static void on_lost(struct feed *feed, const struct err *why)
     struct keeper *keeper = container_of(feed, struct keeper, feed);
 
     (void)why;
+    unanswered_clear(keeper);
     LIST_FOREACH (at, &keeper->leases) {
         struct kept *kept = container_of(at, struct kept, link);
 
@@ -210,6 +279,7 @@ static void on_refused(struct feed *feed, int grpc_code, const struct err *why)
     struct keeper *keeper = container_of(feed, struct keeper, feed);
 
     (void)grpc_code;
+    unanswered_clear(keeper);
     keeper->feeding = false;
     while (!list_empty(&keeper->leases)) {
         lose(container_of(keeper->leases.next, struct kept, link), why);

@@ -1,6 +1,7 @@
 /* Keeps leases alive: one LeaseKeepAlive stream for all of a client's, each renewed after
- * a third of its TTL. A lease surely lives until its TTL after the moment at which the
- * last renewal that was answered was sent; the loss is told a margin before that. */
+ * a third of its TTL, or earlier together with another. A lease surely lives until its
+ * TTL after the moment at which the last renewal that was answered was sent; the loss is
+ * told a margin before that. */
 #ifndef KVD_LIB_KEEPALIVE_H
 #define KVD_LIB_KEEPALIVE_H
 

@@ -105,8 +105,17 @@ void lineage_fail_round(struct lineage *lineage, bool orphaned, const char *why)
     }
 }
 
+void lineage_report_rejection(struct lineage *lineage, const char *why)
+{
+    if (lineage->seen.cluster_id != 0 && !lineage->rejected && lineage->report != NULL) {
+        lineage->rejected = true;
+        lineage->report(why);
+    }
+}
+
 void lineage_connect(struct lineage *lineage)
 {
+    lineage->rejected = false;
     lineage->met_unrelated = lineage->displaced = lineage->reported = false;
 }
 

@@ -31,6 +31,7 @@ struct lineage {
     bool met_unrelated; /* in this round of connection attempts */
     bool displaced;     /* since the last connection, a round found only other clusters */
     bool reported;      /* report was called for that */
+    bool rejected; /* since the last connection, report was called for a certificate */
     void (*report)(const char *why); /* or NULL */
 };
 
@@ -56,6 +57,10 @@ void lineage_reject(struct lineage *lineage, uint64_t cluster_id, bool final,
 /* Ends a round without a connection. orphaned: no member answered. why is NULL if the
  * caller is about to receive the error anyway. */
 void lineage_fail_round(struct lineage *lineage, bool orphaned, const char *why);
+
+/* Reports, once until the next connection, that a certificate keeps the client from
+ * returning to its cluster. Watches and waits retry without another message. */
+void lineage_report_rejection(struct lineage *lineage, const char *why);
 
 /* Ends a round with a connection. */
 void lineage_connect(struct lineage *lineage);

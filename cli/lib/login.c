@@ -55,6 +55,9 @@ static void note_refusal(struct login *login, const struct stream_end *end)
     login->wrong = refusal_of(end->text) == REFUSAL_AUTH_FAILED;
     login->passing = verdict != VERDICT_REFUSED && verdict != VERDICT_LATER;
     refusal_explain(&login->err, "Authenticate", end->grpc_code, end->text);
+    if (login->wrong && login->doubt != NULL) {
+        err_prefix(&login->err, ERR_REFUSED, "%s", login->doubt);
+    }
     login->err.code = verdict == VERDICT_REFUSED ? ERR_REFUSED : ERR_NETWORK;
 }
 
@@ -108,6 +111,7 @@ static void show(struct login *login, const struct credentials *credentials)
             return;
         }
     }
+    login->doubt = password == text ? password_file_doubt(text) : NULL;
     if (send(login, credentials->user, password) == 0) {
         stream_complete(&login->stream);
         login->state = LOGIN_RUNNING;

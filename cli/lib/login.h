@@ -37,6 +37,7 @@ struct login {
     struct buf reply;
     struct file_mark mark; /* of the file with the token */
     int64_t looked_ms;
+    const char *doubt; /* of password_file_doubt */
 };
 
 /* The link is up; state tells the outcome later. The time is that of all tries. */

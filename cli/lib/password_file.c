@@ -1,10 +1,13 @@
 #include "cli/lib/password_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/invisible.h"
 
 #define BOM "\xef\xbb\xbf" /* UTF-8 byte order mark, added by some editors */
 
@@ -26,6 +29,17 @@ static int open_regular(const char *path, struct err *err)
     return fd;
 }
 
+/* The length without the blank lines at the end. */
+static size_t without_blank_lines(const char *text, size_t len)
+{
+    size_t kept = len;
+
+    for (size_t i = len; i > 0 && isspace((unsigned char)text[i - 1]); i--) {
+        kept = text[i - 1] == '\n' ? i : kept;
+    }
+    return kept;
+}
+
 static int parse_line(const char *path, char text[PASSWORD_FILE_MAX], size_t len,
                       struct err *err)
 {
@@ -33,7 +47,7 @@ static int parse_line(const char *path, char text[PASSWORD_FILE_MAX], size_t len
         len >= strlen(BOM) && memcmp(text, BOM, strlen(BOM)) == 0 ? strlen(BOM) : 0;
 
     memmove(text, text + bom, len - bom);
-    len -= bom;
+    len = without_blank_lines(text, len - bom);
     len -= len > 0 && text[len - 1] == '\n';
     len -= len > 0 && text[len - 1] == '\r';
     text[len] = '\0';
@@ -41,6 +55,20 @@ static int parse_line(const char *path, char text[PASSWORD_FILE_MAX], size_t len
         return err_set(err, ERR_INVALID, "password file %s: more than one line", path);
     }
     return 0;
+}
+
+const char *password_file_doubt(const char *password)
+{
+    size_t len = strlen(password);
+
+    if (len == 0) {
+        return "the password file is empty";
+    }
+    if (strchr(" \t", password[0]) != NULL || strchr(" \t", password[len - 1]) != NULL ||
+        invisible_find(slice_of(password, len)) != 0) {
+        return "the password file has a space at one end, or an invisible character";
+    }
+    return NULL;
 }
 
 int password_file_read(const char *path, char out[PASSWORD_FILE_MAX], struct err *err)

@@ -7,7 +7,11 @@
 
 #define PASSWORD_FILE_MAX 1024
 
-/* Strips the line ending. Returns ERR_INVALID if no password can be read. */
+/* Strips the line ending and any blank lines after it. Returns ERR_INVALID if no password
+ * can be read. */
 int password_file_read(const char *path, char out[PASSWORD_FILE_MAX], struct err *err);
+
+/* Returns what may explain why the server rejected the password, or NULL. */
+const char *password_file_doubt(const char *password);
 
 #endif

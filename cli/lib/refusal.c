@@ -221,3 +221,11 @@ enum handshake_failure handshake_failure_in(const char *message)
     return strstr(message, HANDSHAKE_TEXT_HTTP2) != NULL ? HANDSHAKE_HTTP2
                                                          : HANDSHAKE_NONE;
 }
+
+bool refusal_concerns_certificate(const char *message)
+{
+    const char *handshake = strstr(message, HANDSHAKE_TEXT_TLS ": ");
+
+    return (handshake != NULL && strstr(handshake, "certificate") != NULL) ||
+           refusal_in(message) == REFUSAL_KEY_UNLISTED;
+}

@@ -60,4 +60,7 @@ enum handshake_failure {
 /* Classifies the text of a struct err. */
 enum handshake_failure handshake_failure_in(const char *message);
 
+/* Whether the client or the server has rejected the other's certificate. */
+bool refusal_concerns_certificate(const char *message);
+
 #endif

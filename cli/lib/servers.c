@@ -69,10 +69,9 @@ static bool is_wildcard(const char *host)
            (inet_pton(AF_INET6, host, &in6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&in6));
 }
 
-static bool is_usable(const struct servers *servers, const struct endpoint *from,
-                      const struct endpoint *ep)
+bool servers_may_learn(bool tls, const struct endpoint *from, const struct endpoint *ep)
 {
-    return ep->scheme == (servers->tls ? ENDPOINT_HTTPS : ENDPOINT_HTTP) &&
+    return ep->scheme == (tls ? ENDPOINT_HTTPS : ENDPOINT_HTTP) &&
            ep->port[0] != '\0' && /* a socket's path may be another host's */
            !is_wildcard(ep->host) && (!is_loopback(ep->host) || is_loopback(from->host));
 }
@@ -109,7 +108,7 @@ void servers_learn(struct servers *servers, const struct endpoint *from,
             struct endpoint ep;
 
             if (endpoint_parse(member->clienturls[j], &ep, NULL) == 0 &&
-                is_usable(servers, from, &ep)) {
+                servers_may_learn(servers->tls, from, &ep)) {
                 learn_url(servers, &old, &ep);
             }
         }

@@ -38,9 +38,12 @@ void servers_close(struct servers *servers);
 struct server *servers_find(const struct servers *servers, const struct endpoint *ep);
 bool servers_is_given(const struct servers *servers, const struct endpoint *ep);
 
-/* Replaces the discovered servers with those in list. Skips URLs that would lead to
- * another host from this client, and URLs that differ from the configured endpoints in
- * their use of TLS. */
+/* False for a URL that `from` lists if it would lead to another host from this client, or
+ * differs from the configured endpoints in its use of TLS. For any thread. */
+bool servers_may_learn(bool tls, const struct endpoint *from, const struct endpoint *ep);
+
+/* Replaces the discovered servers with the voters in list, as far as they may be learned.
+ */
 void servers_learn(struct servers *servers, const struct endpoint *from,
                    const Etcdserverpb__MemberListResponse *list);
 

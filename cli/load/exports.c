@@ -1,4 +1,5 @@
-/* The JSON exports of kvctl, etcdctl and Consul, and nested JSON documents.
+/* The JSON exports of kvctl, etcdctl and Consul, and nested JSON documents. Only
+ * the latter may have comments and trailing commas, as .NET's appsettings.json does.
  *
  * This file walks the outer object and array, and jansson parses one entry at a time. A
  * tree of the whole file would take ten times its size, and jansson rejects the unsigned
@@ -17,6 +18,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/load/formats.h"
+#include "cli/load/losses.h"
 #include "cli/load/nested.h"
 
 /* A value of the largest size, with every byte escaped. */
@@ -42,13 +44,39 @@ struct parser {
 
 /* ---- syntax ---- */
 
-/* Returns the next byte that is not white space, or EOF. */
+/* The length of the comment at the current position, or 0. */
+static size_t comment_length(const struct parser *p)
+{
+    const uint8_t *start = p->text.ptr + p->at;
+    size_t left = p->text.len - p->at;
+    const uint8_t *end;
+    size_t len = 2;
+
+    if (p->pairs->format != LOAD_JSON || left < 2 || start[0] != '/') {
+        return 0;
+    }
+    if (start[1] == '*') {
+        end = memmem(start + 2, left - 2, "*/", 2);
+        return end != NULL ? (size_t)(end - start) + 2 : 0;
+    }
+    while (start[1] == '/' && len < left && start[len] != '\n' && start[len] != '\r') {
+        len++;
+    }
+    return start[1] == '/' ? len : 0;
+}
+
+/* Returns the next byte that is not white space or a comment, or EOF. */
 static int peek(struct parser *p)
 {
-    while (p->at < p->text.len && isspace(p->text.ptr[p->at])) {
-        p->at++;
+    while (p->at < p->text.len) {
+        size_t len = isspace(p->text.ptr[p->at]) ? 1 : comment_length(p);
+
+        if (len == 0) {
+            return p->text.ptr[p->at];
+        }
+        p->at += len;
     }
-    return p->at < p->text.len ? p->text.ptr[p->at] : EOF;
+    return EOF;
 }
 
 static bool take(struct parser *p, int byte)
@@ -74,8 +102,14 @@ static int invalid(struct parser *p, struct err *err)
                        "invalid JSON for an export; for a nested document, use --format "
                        "json");
     }
+    if (nested && (next == '/' || next == '#')) {
+        return err_set(err, ERR_INVALID,
+                       "invalid JSON: a comment is // text or /* text */");
+    }
     return err_set(err, ERR_INVALID, "invalid JSON%s",
-                   next == '/' || next == '#'   ? ": JSON allows no comments"
+                   next == '/' || next == '#' ? ": an export has no comments"
+                   : next == 0xc2 || next == 0xe2
+                       ? ": a no-break space or typographic quote"
                    : next == '}' || next == ']' ? ": a trailing comma or a stray bracket"
                    : next == '"'                ? ": a comma or colon may be missing"
                    : next == '`'                ? ": remove the backticks"
@@ -95,6 +129,10 @@ static int take_value(struct parser *p, size_t flags, json_t **out, struct err *
                           JSON_REJECT_DUPLICATES,
                       &error);
     p->at += (size_t)error.position;
+    if (*out == NULL && p->pairs->format == LOAD_JSON &&
+        json_error_code(&error) == json_error_numeric_overflow) {
+        *out = json_real(0); /* such as 1e400; take_node stores a number's text */
+    }
     if (*out == NULL && json_error_code(&error) != json_error_premature_end_of_input) {
         p->at -= error.position > 0; /* back to the last byte of the offending token */
     }
@@ -115,7 +153,8 @@ static int take_list(struct parser *p, const char *brackets,
     }
     do {
         rc = each(p, err);
-    } while (rc == 0 && take(p, ','));
+    } while (rc == 0 && take(p, ',') &&
+             (p->pairs->format != LOAD_JSON || peek(p) != brackets[1]));
     return rc != 0 || take(p, brackets[1]) ? rc : invalid(p, err);
 }
 
@@ -181,27 +220,39 @@ static int take_node(struct parser *p, json_t **out, struct err *err)
     int first = peek(p);
     size_t start = p->blame = p->at;
     int rc = nested_count(p->pairs, 1, p->depth, err);
+    size_t line;
+    bool is_string, is_null;
 
-    if (rc == 0 && (first == '{' || first == '[')) {
-        locate(p);
-        *out = p->parent = first == '{' ? json_object() : nested_list(p->pairs);
+    if (rc != 0) {
+        return rc;
+    }
+    locate(p);
+    line = p->pairs->line;
+    if (first == '{' || first == '[') {
+        *out = p->parent = first == '{' ? json_object() : json_array();
         p->depth++;
         rc = take_list(p, first == '{' ? "{}" : "[]", take_child, err);
         p->depth--;
-        if (rc == 0 && p->depth > 0 &&
-            json_object_size(*out) + json_array_size(*out) == 0) {
-            load_warn(p->pairs, NESTED_EMPTY);
-        }
+        nested_mark_collection(p->pairs, *out, line);
         return rc;
     }
-    rc = rc == 0 ? take_value(p, JSON_DECODE_INT_AS_REAL, out, err) : rc;
-    if (rc == 0 && !json_is_string(*out)) {
-        size_t len = json_is_null(*out) ? 0 : p->at - start;
-
-        json_decref(*out);
-        *out = json_stringn((const char *)p->text.ptr + start, len);
+    rc = take_value(p, JSON_DECODE_INT_AS_REAL, out, err);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    is_string = json_is_string(*out);
+    is_null = json_is_null(*out);
+    if (!is_string) {
+        json_decref(*out);
+        *out =
+            json_stringn((const char *)p->text.ptr + start, is_null ? 0 : p->at - start);
+    }
+    if (is_null) {
+        nested_mark(p->pairs, *out, line, LOSS_NULL);
+    } else {
+        nested_mark_type(p->pairs, *out, is_string);
+    }
+    return 0;
 }
 
 int load_json(struct load_pairs *pairs, struct slice text, struct err *err)

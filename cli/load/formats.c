@@ -9,6 +9,7 @@
 #include <fnmatch.h>
 #include <iconv.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,6 +19,10 @@
 #include "base/prefix.h"
 #include "cli/command.h"
 #include "cli/input.h"
+#include "cli/load/documents.h"
+#include "cli/load/foreign.h"
+#include "cli/load/losses.h"
+#include "cli/load/profiles.h"
 #include "cli/print/quote.h"
 
 #define PIPE_BYTES_MAX (256 * MIB)
@@ -83,6 +88,21 @@ static int convert(struct load_pairs *pairs, const char *encoding, struct slice 
                          pairs->path, encoding);
 }
 
+static struct slice skip_space(struct slice text, size_t skip)
+{
+    while (skip < text.len && isspace(text.ptr[skip])) {
+        skip++;
+    }
+    return slice_of(text.ptr + skip, text.len - skip);
+}
+
+/* Does it begin like Consul's export, rather than like a [section]? */
+static bool is_json_list(struct slice text)
+{
+    return begins(text, "[") &&
+           (begins(skip_space(text, 1), "{") || begins(skip_space(text, 1), "]"));
+}
+
 static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
 {
     static const struct {
@@ -95,24 +115,30 @@ static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
                  {".env.!(json|*.json)", LOAD_ENV}};
     const char *slash = strrchr(pairs->path, '/');
     const char *name = slash != NULL ? slash + 1 : pairs->path;
+    const char *foreign;
     bool json;
 
-    while (text.len > 0 && isspace(text.ptr[0])) {
-        text = slice_of(text.ptr + 1, text.len - 1);
-    }
+    text = skip_space(text, 0);
     json = begins(text, "{") || begins(text, "[");
     for (size_t i = 0; i < ARRAY_LEN(names) && pairs->format == LOAD_DETECT; i++) {
         if (fnmatch(names[i].pattern, name, FNM_CASEFOLD | FNM_EXTMATCH) == 0) {
             pairs->format = names[i].format;
         }
     }
+    foreign = pairs->format == LOAD_DETECT && !begins(text, "{") && !is_json_list(text)
+                  ? foreign_detect(name, text)
+                  : NULL;
+    if (foreign != NULL) {
+        return err_prefix(err, foreign_refuse(foreign, err), "%s", name);
+    }
     if (json && (pairs->format == LOAD_DETECT || pairs->format == LOAD_YAML)) {
         pairs->format = load_is_export(text)         ? LOAD_DETECT
                         : pairs->format == LOAD_YAML ? LOAD_YAML
                                                      : LOAD_JSON;
     } else if (pairs->format == LOAD_DETECT &&
-               fnmatch("*.json", name, FNM_CASEFOLD) == 0) {
-        pairs->format = LOAD_JSON; /* for the error with a line */
+               (begins(text, "//") || begins(text, "/*") ||
+                fnmatch("*.json?(c)", name, FNM_CASEFOLD | FNM_EXTMATCH) == 0)) {
+        pairs->format = LOAD_JSON;
     } else if (pairs->format == LOAD_DETECT) {
         return err_set(
             err, ERR_INVALID,
@@ -135,6 +161,61 @@ static size_t text_length(struct slice text)
         at += len;
     }
     return at;
+}
+
+static bool mentions_spring(struct load_pairs *pairs)
+{
+    for (size_t i = 0; i < pairs->n; i++) {
+        if (begins(pairs->items[i].key, "spring")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The documents of other programs may be separate records, so a merge is reported. */
+static int merge_documents(struct load_pairs *pairs, struct err *err)
+{
+    bool spring = mentions_spring(pairs);
+    bool several = documents_end(pairs, 0) < pairs->n;
+    int rc = documents_select(pairs, err);
+    size_t replaced = rc == 0 ? documents_merge(pairs) : 0;
+
+    if (rc == 0 && pairs->format == LOAD_YAML) {
+        documents_resolve_indexes(pairs, several);
+    }
+    if (replaced > 0 && !spring) {
+        char *text = mem_printf("the documents are merged as in Spring; values that a "
+                                "later document replaces: %zu",
+                                replaced);
+
+        pairs->line = 0;
+        load_warn(pairs, text);
+        free(text);
+    }
+    return rc;
+}
+
+static int finish_settings(struct load_pairs *pairs, struct err *err)
+{
+    size_t kept = 0;
+
+    if ((pairs->format == LOAD_YAML || pairs->format == LOAD_PROPERTIES) &&
+        merge_documents(pairs, err) != 0) {
+        return ERR_INVALID;
+    }
+    if (pairs->warn_losses) {
+        losses_warn(pairs);
+    }
+    for (size_t i = 0; i < pairs->n; i++) {
+        if (pairs->items[i].kind == LOAD_VALUE) {
+            pairs->items[kept++] = pairs->items[i];
+        }
+    }
+    pairs->n = kept;
+    return kept > 0 ? 0
+                    : err_set(err, ERR_INVALID, "%s contains no keys%s", pairs->path,
+                              pairs->profiles != NULL ? " for these profiles" : "");
 }
 
 static int load_settings(struct load_pairs *pairs, struct slice text, struct err *err)
@@ -166,9 +247,7 @@ static int load_settings(struct load_pairs *pairs, struct slice text, struct err
          : format == LOAD_PROPERTIES ? load_properties(pairs, text, err)
          : format == LOAD_YAML       ? load_yaml(pairs, text, err)
                                      : load_json(pairs, text, err);
-    return rc == 0 && pairs->n == 0
-               ? err_set(err, ERR_INVALID, "%s contains no keys", pairs->path)
-               : rc;
+    return rc == 0 ? finish_settings(pairs, err) : rc;
 }
 
 int load_text(struct load_pairs *pairs, struct slice bytes, struct err *err)
@@ -237,6 +316,15 @@ int load_file(struct load_pairs *pairs, bool from_stdin, struct err *err)
     return rc;
 }
 
+static int check_profiles(const char *list, struct err *err)
+{
+    json_t *profiles = json_object();
+    int rc = profiles_add(profiles, slice_str(list), err);
+
+    json_decref(profiles);
+    return rc == 0 ? 0 : err_prefix(err, rc, "--profile");
+}
+
 enum exit_code load_read(struct load_pairs *pairs, const char *path,
                          const struct load_options *options, struct err *err)
 {
@@ -244,6 +332,12 @@ enum exit_code load_read(struct load_pairs *pairs, const char *path,
     int rc;
 
     load_pairs_open(pairs, from_stdin ? "stdin" : path, LOAD_DETECT);
+    pairs->profiles = options->profile;
+    pairs->warn_losses = options->warn_losses;
+    if ((options->profile != NULL && check_profiles(options->profile, err) != 0) ||
+        (options->format != NULL && foreign_refuse(options->format, err) != 0)) {
+        return EXIT_ARGUMENTS;
+    }
     if (options->format != NULL && !load_format_parse(options->format, &pairs->format)) {
         return command_fail(err, EXIT_ARGUMENTS, "--format: expected " LOAD_FORMAT_NAMES);
     }
@@ -260,6 +354,11 @@ enum exit_code load_read(struct load_pairs *pairs, const char *path,
         pairs->format != LOAD_ENV) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "--variables expand applies only to .env files");
+    }
+    if (rc == 0 && options->profile != NULL && pairs->format != LOAD_YAML &&
+        pairs->format != LOAD_PROPERTIES) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--profile applies only to YAML and properties files");
     }
     if (rc == 0 && options->prefix == NULL && pairs->format >= LOAD_ENV) {
         return command_fail(err, EXIT_ARGUMENTS,

@@ -15,8 +15,10 @@
 struct load_options {
     const char *format;
     const char *variables;
+    const char *profile;
     const char *prefix;
     const char *strip_prefix;
+    bool warn_losses; /* not an option; see losses.h */
 };
 
 /* Opens the pairs and fills them, renamed and sorted, from the file or, if path is "-",

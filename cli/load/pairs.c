@@ -22,9 +22,14 @@ void load_warn(struct load_pairs *pairs, const char *text)
 {
     struct err warning;
 
-    err_set(&warning, ERR_INVALID, "%s, line %zu: %s", pairs->path, pairs->line,
+    err_set(&warning, ERR_INVALID, "%s",
             pairs->warnings < WARNINGS_SHOWN ? text : "further warnings are omitted");
-    if (pairs->warnings++ <= WARNINGS_SHOWN) {
+    if (pairs->line > 0) {
+        err_prefix(&warning, ERR_INVALID, "%s, line %zu", pairs->path, pairs->line);
+    } else {
+        err_prefix(&warning, ERR_INVALID, "%s", pairs->path);
+    }
+    if (!pairs->quiet && pairs->warnings++ <= WARNINGS_SHOWN) {
         fprintf(stderr, "warning: %s\n", warning.text);
     }
 }
@@ -54,12 +59,12 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
     }
     pairs->items =
         array_grow(pairs->items, pairs->n, &pairs->room, sizeof(*pairs->items));
-    pairs->items[pairs->n] = (struct load_pair){arena_dup(&pairs->arena, key),
-                                                arena_dup(&pairs->arena, value),
-                                                lease,
-                                                pairs->n,
-                                                pairs->line,
-                                                0};
+    pairs->items[pairs->n] = (struct load_pair){.key = arena_dup(&pairs->arena, key),
+                                                .value = arena_dup(&pairs->arena, value),
+                                                .lease = lease,
+                                                .order = pairs->n,
+                                                .line = pairs->line,
+                                                .document = pairs->document};
     pairs->n++;
     return 0;
 }
@@ -149,10 +154,26 @@ int load_pairs_finish(struct load_pairs *pairs, const char *strip, const char *p
     return 0;
 }
 
+size_t load_pairs_seek(const struct load_pairs *pairs, struct slice key)
+{
+    size_t from = 0, to = pairs->n;
+
+    while (from < to) {
+        size_t middle = from + (to - from) / 2;
+
+        if (slice_cmp(pairs->items[middle].key, key) < 0) {
+            from = middle + 1;
+        } else {
+            to = middle;
+        }
+    }
+    return from;
+}
+
 void load_pairs_close(struct load_pairs *pairs)
 {
     free(pairs->items);
-    json_decref(pairs->list_lines);
+    json_decref(pairs->marks);
     arena_close(&pairs->arena);
     *pairs = (struct load_pairs){0};
 }

@@ -35,25 +35,39 @@ enum load_variables {
     LOAD_VARIABLES_EXPAND,
 };
 
+/* An empty list replaces an earlier document's list, so it is kept until the merge. */
+enum load_kind {
+    LOAD_VALUE,
+    LOAD_EMPTY_LIST,
+    LOAD_EMPTY_MAPPING,
+};
+
 struct load_pair {
     struct slice key;
     struct slice value;
     int64_t lease;
-    size_t order;   /* position in the file */
-    size_t line;    /* 0: unknown. In a list: where the outermost one begins */
-    size_t in_list; /* bytes at the end of the key that are below that list */
+    size_t order;    /* position in the file */
+    size_t line;     /* 0: unknown */
+    size_t document; /* the line where it begins */
+    size_t in_list;  /* bytes at the end of the key that follow its outermost list */
+    enum load_kind kind;
+    unsigned losses; /* see losses.h */
 };
 
 struct load_pairs {
     const char *path; /* for messages */
     enum load_format format;
     enum load_variables variables;
-    size_t line; /* that the parser is at; 0: unknown */
+    const char *profiles; /* separated by commas; NULL: none was chosen */
+    bool warn_losses;
+    bool quiet;      /* prints no warnings */
+    size_t line;     /* that the parser is at; 0: unknown */
+    size_t document; /* likewise */
     size_t warnings;
-    bool has_slash;     /* in a name of a nested document */
-    json_t *list_lines; /* while one is parsed: by the address of the list */
-    size_t values;      /* counted against LOAD_VALUES_MAX */
-    size_t bytes;       /* counted against LOAD_MIB_MAX */
+    bool has_slash; /* in a name of a nested document */
+    json_t *marks;  /* of nested_mark, by the address of the node */
+    size_t values;  /* counted against LOAD_VALUES_MAX */
+    size_t bytes;   /* counted against LOAD_MIB_MAX */
     struct load_pair *items;
     size_t n;
     size_t room;
@@ -77,6 +91,9 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
  * NULL. Then sorts the pairs and resolves duplicates. */
 int load_pairs_finish(struct load_pairs *pairs, const char *strip, const char *prefix,
                       struct err *err);
+
+/* After load_pairs_finish: the index of the first pair that is not before the key. */
+size_t load_pairs_seek(const struct load_pairs *pairs, struct slice key);
 
 void load_pairs_close(struct load_pairs *pairs);
 

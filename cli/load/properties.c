@@ -18,9 +18,10 @@ struct cursor {
     const uint8_t *at;
     const uint8_t *end;
     size_t line;
-    size_t indent;  /* of the last physical line */
-    size_t heading; /* 1 + the indent of the previous entry, if it may open a mapping */
-    bool sections;  /* Spring's document separator has occurred */
+    size_t indent;   /* of the last physical line */
+    size_t heading;  /* 1 + the indent of the previous entry, if it may open a mapping */
+    uint8_t comment; /* the # or ! of the previous line, if that was a comment */
+    bool ignored;    /* this document has a separator that Spring ignores */
 };
 
 static bool is_blank(uint8_t c)
@@ -160,11 +161,11 @@ static int check_line(struct load_pairs *pairs, struct cursor *c, const char *st
                            foreign[i].format);
         }
     }
-    if (c->sections && matches("spring.@(config.activate.|profiles[=: ])*", start)) {
-        return err_set(err, ERR_INVALID,
-                       "Spring applies this section only to some profiles; split the "
-                       "file and load each "
-                       "section under a prefix of its own");
+    if (c->ignored && matches("spring.@(config.activate.|profiles[=: ])*", start)) {
+        return err_set(
+            err, ERR_INVALID,
+            "Spring would apply this condition to the lines above the separator "
+            "too; put an empty line before the separator");
     }
     if (colon && matches("@([\"'[{|>]*|* #*)", value)) {
         load_warn(pairs, "quotes, brackets and comments are part of the value; if this "
@@ -214,12 +215,25 @@ static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
     return load_pairs_add(pairs, key, value, 0, err);
 }
 
+/* Spring ignores a separator that continues a comment. */
+static void take_separator(struct load_pairs *pairs, struct cursor *c, uint8_t sign)
+{
+    c->ignored = c->comment == sign;
+    if (c->ignored) {
+        load_warn(pairs, "after a comment line, Spring does not start another document");
+    } else {
+        pairs->document = pairs->line;
+        c->heading = 0;
+    }
+}
+
 int load_properties(struct load_pairs *pairs, struct slice text, struct err *err)
 {
     struct cursor cursor = {.at = text.ptr, .end = text.ptr + text.len};
     uint8_t *line = mem_alloc(text.len + 1);
     int rc = 0;
 
+    pairs->document = 1;
     while (rc == 0 && cursor.at < cursor.end) {
         struct slice trimmed;
         char start[START_MAX];
@@ -230,10 +244,13 @@ int load_properties(struct load_pairs *pairs, struct slice text, struct err *err
         trimmed = slice_trim(slice_of(line, len));
         snprintf(start, sizeof(start), "%.*s", (int)trimmed.len, trimmed.ptr);
         if (cursor.indent == 0 && matches("[#!]---", start)) {
-            cursor.sections = true;
-            load_warn(pairs, "Spring starts another document here; Java and kvctl read "
-                             "the file as one");
-        } else if (len > 0 && line[0] != '#' && line[0] != '!') {
+            take_separator(pairs, &cursor, line[0]);
+        } else if (len > 0 && (line[0] == '#' || line[0] == '!')) {
+            cursor.comment = line[0];
+        } else if (len == 0) {
+            cursor.comment = 0;
+        } else {
+            cursor.comment = 0;
             rc = check_line(pairs, &cursor, start, err);
             rc = rc == 0 ? add_property(pairs, line, len, err) : rc;
         }

@@ -1,25 +1,28 @@
 /* Builds a nested document from libyaml's events.
  *
  * An alias shares the node of its anchor. Each anchor records its size and height, so an
- * alias that would exceed a limit is rejected before anything is expanded. */
-#include <yaml.h>
-
-#include "base/check.h"
+ * alias that would exceed a limit is rejected before anything is expanded. Names are the
+ * exception: each mapping has its own copies, which are counted as they are made. */
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/yaml_input.h"
 #include "cli/load/formats.h"
+#include "cli/load/losses.h"
 #include "cli/load/nested.h"
+#include "cli/load/yaml_types.h"
 
 struct reader {
     struct load_pairs *pairs;
     struct slice text;
     yaml_parser_t parser;
     yaml_event_t event;
-    json_t *anchors; /* by name: [node, values, height] */
-    size_t deepest;  /* within the node being read */
+    json_t *anchors;   /* by name: [node, values, height] */
+    size_t deepest;    /* within the node being read */
+    const char *alone; /* why an earlier document cannot be merged, or NULL */
 };
 
 #define NO_BREAK_SPACE "\xc2\xa0"
+#define MEMBER_BYTES   64 /* that jansson needs besides the name */
 
 /* libyaml does not name these causes, which an editor does not show. */
 static const char *find_invisible(const struct reader *r)
@@ -32,6 +35,9 @@ static const char *find_invisible(const struct reader *r)
         line += *at == '\n';
         if (line == r->pairs->line && *at == '\t') {
             return "; this line has a tab, but YAML is indented with spaces";
+        }
+        if (line == r->pairs->line && *at == '`' && (i == 0 || at[-1] == '\n')) {
+            return "; remove the backticks";
         }
         if (line + 1 >= r->pairs->line && i > 0 &&
             memcmp(at - 1, NO_BREAK_SPACE, 2) == 0) {
@@ -71,6 +77,19 @@ static bool is_null(const yaml_event_t *event)
            is_plain(event, "Null") || is_plain(event, "NULL");
 }
 
+/* Is it a number, boolean or date? */
+static bool is_typed(const yaml_event_t *event)
+{
+    if (event->type != YAML_SCALAR_EVENT) {
+        return false;
+    }
+    if (event->data.scalar.tag != NULL) {
+        return strcmp((const char *)event->data.scalar.tag, YAML_STR_TAG) != 0;
+    }
+    return event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           yaml_text_is_typed((const char *)event->data.scalar.value);
+}
+
 /* Other tags, such as !!binary and !vault, ask for a conversion. */
 static bool keeps_text(const char *tag)
 {
@@ -91,7 +110,7 @@ static int read_node(struct reader *r, size_t depth, bool is_name, json_t **out,
 
 /* The value of "<<" is a mapping or a list of them, of which the first takes precedence.
  */
-static int merge(json_t *object, json_t *from, struct err *err)
+static int merge(struct load_pairs *pairs, json_t *object, json_t *from, struct err *err)
 {
     size_t n = json_is_array(from) ? json_array_size(from) : 1;
 
@@ -104,9 +123,15 @@ static int merge(json_t *object, json_t *from, struct err *err)
         if (!json_is_object(one)) {
             return err_set(err, ERR_INVALID, "<< needs a mapping or a list of mappings");
         }
+        if ((nested_losses(pairs, one) & LOSS_NAME_TYPE) != 0) {
+            nested_mark(pairs, object, pairs->line, LOSS_NAME_TYPE);
+        }
         /* json_object_update_missing cuts a name at a zero byte. */
         json_object_keylen_foreach(one, name, len, value)
         {
+            if (load_pairs_count_bytes(pairs, len + MEMBER_BYTES, err) != 0) {
+                return ERR_TOO_BIG;
+            }
             if (json_object_getn(object, name, len) == NULL) {
                 json_object_setn(object, name, len, value);
             }
@@ -127,9 +152,15 @@ static int read_mapping(struct reader *r, size_t depth, json_t *object, struct e
         json_t *value = NULL;
 
         merge_line = merges ? r->pairs->line : merge_line;
+        if (is_typed(&r->event) || is_null(&r->event)) {
+            nested_mark(r->pairs, object, r->pairs->line, LOSS_NAME_TYPE);
+        }
         rc = merges && merged != NULL
                  ? err_set(err, ERR_INVALID, "<< is repeated; write <<: [*a, *b]")
                  : read_node(r, depth + 1, true, &name, err);
+        if (rc == 0 && r->event.type == YAML_ALIAS_EVENT) {
+            rc = load_pairs_count_bytes(r->pairs, json_string_length(name), err);
+        }
         rc = rc == 0 && !merges ? nested_check_name(r->pairs, object, name, err) : rc;
         rc = rc == 0 ? advance(r, err) : rc;
         rc =
@@ -144,7 +175,7 @@ static int read_mapping(struct reader *r, size_t depth, json_t *object, struct e
     }
     if (rc == 0 && merged != NULL) {
         r->pairs->line = merge_line;
-        rc = merge(object, merged, err);
+        rc = merge(r->pairs, object, merged, err);
     }
     json_decref(merged);
     return rc;
@@ -185,6 +216,7 @@ static int read_content(struct reader *r, size_t depth, bool is_name, json_t **o
                         struct err *err)
 {
     const yaml_event_t *event = &r->event;
+    size_t line = r->pairs->line;
     int rc;
 
     if (event->type == YAML_SCALAR_EVENT) {
@@ -196,15 +228,17 @@ static int read_content(struct reader *r, size_t depth, bool is_name, json_t **o
         }
         *out = json_stringn_nocheck(
             text, !is_name && is_null(event) ? 0 : event->data.scalar.length);
+        if (!is_name && is_null(event)) {
+            nested_mark(r->pairs, *out, line, LOSS_NULL);
+        } else if (!is_name) {
+            nested_mark_type(r->pairs, *out, !is_typed(event));
+        }
         return 0;
     }
-    *out =
-        event->type == YAML_MAPPING_START_EVENT ? json_object() : nested_list(r->pairs);
+    *out = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
     rc = json_is_object(*out) ? read_mapping(r, depth, *out, err)
                               : read_list(r, depth, *out, err);
-    if (rc == 0 && depth > 0 && json_object_size(*out) + json_array_size(*out) == 0) {
-        load_warn(r->pairs, NESTED_EMPTY);
-    }
+    nested_mark_collection(r->pairs, *out, line);
     return rc;
 }
 
@@ -243,37 +277,65 @@ static int read_node(struct reader *r, size_t depth, bool is_name, json_t **out,
     return rc;
 }
 
-int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
+/* Returns why a document makes no sense when merged with others, or NULL. */
+static const char *find_obstacle(const json_t *document)
 {
-    struct reader r = {.pairs = pairs, .text = text, .anchors = json_object()};
+    if (!json_is_object(document)) {
+        return "documents can be merged only if each is a mapping";
+    }
+    if (json_object_get(document, "apiVersion") != NULL &&
+        json_object_get(document, "kind") != NULL) {
+        return "Kubernetes manifests cannot be merged";
+    }
+    return NULL;
+}
+
+static int read_document(struct reader *r, struct err *err)
+{
+    struct load_pairs *pairs = r->pairs;
+    bool first = pairs->document == 0;
     json_t *document = NULL;
-    int ready = yaml_parser_initialize(&r.parser);
     int rc;
 
-    CHECK(ready == 1);
-    yaml_parser_set_input_string(&r.parser, text.ptr, text.len);
-    while ((rc = advance(&r, err)) == 0 && r.event.type != YAML_STREAM_END_EVENT) {
-        if (r.event.type < YAML_ALIAS_EVENT || is_plain(&r.event, "")) {
-            continue; /* the boundary of a document, or an empty one */
-        }
-        rc = document == NULL
-                 ? read_node(&r, 0, false, &document, err)
-                 : err_set(
-                       err, ERR_INVALID,
-                       "a second document begins here; split the file and load each one "
-                       "under a prefix of its own");
-        if (rc != 0) {
-            break;
-        }
+    pairs->document = pairs->line;
+    json_object_clear(r->anchors);
+    rc = read_node(r, 0, false, &document, err);
+    r->alone = r->alone != NULL ? r->alone : find_obstacle(document);
+    if (rc == 0 && !first && r->alone != NULL) {
+        pairs->line = pairs->document;
+        rc = err_set(err, ERR_INVALID,
+                     "another document begins here, but %s; load each under a prefix of "
+                     "its own, or store the file with kvctl import",
+                     r->alone);
     }
     if (rc != 0) {
         err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
-    } else if (document != NULL) {
+    } else {
         rc = nested_flatten(pairs, document, err);
+    }
+    json_decref(document);
+    return rc;
+}
+
+int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
+{
+    struct reader r = {.pairs = pairs, .text = text};
+    int rc = yaml_input_open(&r.parser, text, &pairs->line, err);
+
+    if (rc != 0) {
+        return err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
+    }
+    r.anchors = json_object();
+    while (rc == 0 && r.event.type != YAML_STREAM_END_EVENT) {
+        rc = advance(&r, err);
+        if (rc != 0) {
+            err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
+        } else if (r.event.type >= YAML_ALIAS_EVENT && !is_plain(&r.event, "")) {
+            rc = read_document(&r, err); /* not a boundary, and not an empty document */
+        }
     }
     yaml_event_delete(&r.event);
     yaml_parser_delete(&r.parser);
     json_decref(r.anchors);
-    json_decref(document);
     return rc;
 }

@@ -7,6 +7,7 @@
 
 #include "api/cluster_version.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/mirror/advance_revision.h"
 #include "cli/mirror/alarm.h"
 #include "cli/mirror/check.h"
@@ -299,7 +300,7 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
     rc = rc == 0 ? wait_for_last_changes(m, err) : rc;
     rc = rc == 0 ? compare(m, &check, err) : rc;
     if (rc == 0 && check.different > 0) {
-        rc = err_set(err, ERR_EXISTS,
+        rc = err_set(err, ERR_UNMET,
                      "%llu keys or leases still differ; kvctl mirror status shows them",
                      (unsigned long long)check.different);
     }

@@ -5,9 +5,11 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/minmax.h"
+#include "cli/files/links.h"
 #include "cli/lib/socket.h"
 #include "cli/mirror/continuity.h"
 #include "cli/mirror/late_deletes.h"
@@ -63,7 +65,10 @@ enum exit_code mirror_open(struct mirror *m, const struct mirror_options *option
     *m = (struct mirror){.options = *options,
                          .replaces = options->replace,
                          .limits = {OPS_MAX, BYTES_MAX}};
-    report_open(&m->report, options->metrics_file);
+    if (options->metrics_file != NULL) {
+        m->metrics_file = link_follow_option("--metrics-file", options->metrics_file);
+    }
+    report_open(&m->report, m->metrics_file);
     arena_init(&m->arena, LIMIT_CLIENT_ARENA);
     scope_init(&m->scope, options->prefix, options->to_prefix, &m->arena);
     m->from.prefix = m->scope.from;
@@ -83,6 +88,7 @@ void mirror_close(struct mirror *m)
     pool_close(m->pool);
     mirror_leases_close(&m->leases);
     report_close(&m->report);
+    free(m->metrics_file);
     arena_close(&m->arena);
 }
 

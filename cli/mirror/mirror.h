@@ -8,6 +8,7 @@
 #ifndef KVD_CLI_MIRROR_MIRROR_H
 #define KVD_CLI_MIRROR_MIRROR_H
 
+#include "cli/errors.h"
 #include "cli/mirror/batch.h"
 #include "cli/mirror/leases.h"
 #include "cli/mirror/mark.h"
@@ -47,6 +48,7 @@ struct mirror {
     struct pool *pool;
     struct batch_limits limits; /* of a transaction of the target */
     struct report report;
+    char *metrics_file;  /* the option, with links followed */
     bool connected;      /* both sides have responded once */
     bool checked;        /* plan_check has passed */
     bool replaces;       /* --replace was given, and has not taken effect yet */
@@ -69,7 +71,7 @@ enum exit_code mirror_run(struct mirror *m, struct err *err);
 
 /* Sets a permanent error and returns its code. */
 #define mirror_refuse(m, err, ...)                                                       \
-    ((m)->refused = true, err_set(err, ERR_EXISTS, __VA_ARGS__))
+    ((m)->refused = true, err_set(err, ERR_UNSAFE, __VA_ARGS__))
 
 /* Fails permanently unless it is safe to write to the target. */
 int plan_check(struct mirror *m, struct err *err);

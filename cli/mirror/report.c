@@ -12,7 +12,7 @@
 #include "api/timeline.h"
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "cli/files/folder_swap.h"
+#include "cli/files/file_replace.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/terminal.h"

@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "base/utf8.h"
+
 static void before_value(struct json *j)
 {
     if (j->comma) {
@@ -68,13 +70,17 @@ static void write_string(FILE *out, struct slice text)
 {
     fputc('"', out);
     for (size_t i = 0; i < text.len;) {
+        unsigned separator = utf8_separator(text, i);
         size_t end = i;
 
-        while (end < text.len && plain(text.ptr[end])) {
+        while (end < text.len && plain(text.ptr[end]) && utf8_separator(text, end) == 0) {
             end++;
         }
         if (end > i) {
             fwrite(text.ptr + i, 1, end - i, out);
+        } else if (separator != 0) {
+            fprintf(out, "\\u%04x", separator);
+            end += utf8_separator_len(separator);
         } else {
             write_escape(out, text.ptr[end++]);
         }

@@ -1,8 +1,6 @@
 /* Key ranges as clients send them, and conditions as compares of a transaction. */
 #include "cli/print/key_range.h"
 
-#include <inttypes.h>
-
 #include "base/check.h"
 
 ProtobufCBinaryData binary_dup(struct arena *arena, struct slice bytes)
@@ -128,34 +126,4 @@ void conditions_txn(const struct conditions *conditions, ProtobufCBinaryData key
     out->failure = arena_alloc(arena, sizeof(void *));
     out->success[out->n_success++] = op;
     out->failure[out->n_failure++] = look;
-}
-
-int conditions_explain(const struct conditions *conditions, const char *key,
-                       const Etcdserverpb__TxnResponse *res, struct err *err)
-{
-    const Mvccpb__KeyValue *kv = NULL;
-
-    if (res->n_responses == 1 &&
-        res->responses[0]->response_case ==
-            ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE &&
-        res->responses[0]->response_range->n_kvs == 1) {
-        kv = res->responses[0]->response_range->kvs[0];
-    }
-    if (kv == NULL) {
-        return err_set(err, ERR_EXISTS, "condition not met: \"%s\" does not exist", key);
-    }
-    if (conditions->if_absent || conditions->if_rev == 0) {
-        return err_set(err, ERR_EXISTS,
-                       "condition not met: \"%s\" exists, at revision %" PRId64, key,
-                       kv->mod_revision);
-    }
-    if (conditions->if_rev > 0 && conditions->if_rev != kv->mod_revision) {
-        return err_set(err, ERR_EXISTS,
-                       "condition not met: \"%s\" is at revision %" PRId64
-                       ", not at %" PRId64,
-                       key, kv->mod_revision, conditions->if_rev);
-    }
-    return err_set(err, ERR_EXISTS,
-                   "condition not met: \"%s\" has another value, at revision %" PRId64,
-                   key, kv->mod_revision);
 }

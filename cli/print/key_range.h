@@ -52,8 +52,4 @@ void conditions_txn(const struct conditions *conditions, ProtobufCBinaryData key
                     Etcdserverpb__RequestOp *op, struct arena *arena,
                     Etcdserverpb__TxnRequest *out);
 
-/* Why the conditions did not hold: ERR_EXISTS with a sentence. */
-int conditions_explain(const struct conditions *conditions, const char *key,
-                       const Etcdserverpb__TxnResponse *res, struct err *err);
-
 #endif

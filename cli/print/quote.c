@@ -3,6 +3,7 @@
 #include "cli/print/quote.h"
 
 #include "base/check.h"
+#include "base/invisible.h"
 #include "base/mem.h"
 
 struct escape {
@@ -13,20 +14,6 @@ struct escape {
 static const struct escape escapes[] = {
     {'a', '\a'}, {'b', '\b'}, {'f', '\f'},  {'n', '\n'}, {'r', '\r'},
     {'t', '\t'}, {'v', '\v'}, {'\\', '\\'}, {'"', '"'},
-};
-
-struct rune_span {
-    uint32_t from, to;
-};
-
-/* Code points beyond ASCII that have no glyph of their own: controls, spaces, formatting
- * marks, surrogates and the private area. */
-static const struct rune_span invisible[] = {
-    {0x80, 0xa0},     {0xad, 0xad},        {0x600, 0x605},   {0x61c, 0x61c},
-    {0x6dd, 0x6dd},   {0x70f, 0x70f},      {0x1680, 0x1680}, {0x180e, 0x180e},
-    {0x2000, 0x200f}, {0x2028, 0x202f},    {0x205f, 0x206f}, {0x3000, 0x3000},
-    {0xd800, 0xf8ff}, {0xfdd0, 0xfdef},    {0xfeff, 0xfeff}, {0xfff0, 0xfffb},
-    {0xfffe, 0xffff}, {0xe0000, 0x10ffff},
 };
 
 size_t utf8_decode(struct slice bytes, uint32_t *rune)
@@ -59,16 +46,6 @@ size_t utf8_decode(struct slice bytes, uint32_t *rune)
     }
     *rune = value;
     return len;
-}
-
-static bool rune_visible(uint32_t rune)
-{
-    for (size_t i = 0; i < ARRAY_LEN(invisible); i++) {
-        if (rune >= invisible[i].from && rune <= invisible[i].to) {
-            return false;
-        }
-    }
-    return rune >= ' ' && rune != 0x7f;
 }
 
 static void write_rune(FILE *out, struct slice encoded, uint32_t rune)

@@ -2,8 +2,10 @@
  * across writes is buffered until the next write. */
 #include "cli/print/terminal.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -57,10 +59,27 @@ static ssize_t write_guarded(void *cookie, const char *bytes, size_t n)
     return fflush(guard->out) == 0 && ferror(guard->out) == 0 ? (ssize_t)n : 0;
 }
 
-static FILE *guard_open(struct guard *guard, FILE *out, int buffering)
+/* No command ends because the reader of its messages has exited. */
+static ssize_t write_messages(void *cookie, const char *bytes, size_t n)
 {
-    FILE *guarded =
-        fopencookie(guard, "w", (cookie_io_functions_t){.write = write_guarded});
+    sigset_t pipes, before;
+    ssize_t written;
+
+    sigemptyset(&pipes);
+    sigaddset(&pipes, SIGPIPE);
+    pthread_sigmask(SIG_BLOCK, &pipes, &before);
+    written = write_guarded(cookie, bytes, n);
+    if (written == 0) {
+        sigtimedwait(&pipes, NULL, &(struct timespec){0});
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return (ssize_t)n;
+}
+
+static FILE *guard_open(struct guard *guard, FILE *out, cookie_write_function_t *filter,
+                        int buffering)
+{
+    FILE *guarded = fopencookie(guard, "w", (cookie_io_functions_t){.write = filter});
 
     CHECK(guarded != NULL);
     guard->out = out;
@@ -73,7 +92,7 @@ void terminal_guard(void)
     static struct guard guard;
 
     if (isatty(STDOUT_FILENO)) {
-        stdout = guard_open(&guard, stdout, _IOLBF);
+        stdout = guard_open(&guard, stdout, write_guarded, _IOLBF);
     }
 }
 
@@ -83,7 +102,7 @@ void terminal_guard_stderr(void)
     static char buffer[BUFSIZ];
 
     setvbuf(stderr, buffer, _IOFBF, sizeof(buffer)); /* one write for each message */
-    stderr = guard_open(&guard, stderr, _IONBF);
+    stderr = guard_open(&guard, stderr, write_messages, _IONBF);
 }
 
 void terminal_control(const char *sequence)

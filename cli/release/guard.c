@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/filter/filter.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
@@ -272,10 +273,10 @@ static int reject(const char *prefix, struct slice key, const char *problem,
 {
     char *name = plain_text(key, KEY_SHOWN);
 
-    err_set(err, ERR_EXISTS, "%s %s; use kvctl %s %s%s", name, problem, command,
+    err_set(err, ERR_UNSAFE, "%s %s; use kvctl %s %s%s", name, problem, command,
             *prefix != '\0' ? prefix : "/", arguments);
     free(name);
-    return ERR_EXISTS;
+    return ERR_UNSAFE;
 }
 
 static void warn(const char *prefix, struct slice key, const char *problem,
@@ -313,8 +314,14 @@ static int check_release(struct prefix *p, struct slice release, struct slice ke
         return rc;
     }
     rc = read_release(p, release, AFTER, &after, err);
-    if (rc != 0 || (after.files == 0 && !after.manifest.valid)) {
+    if (rc != 0) {
         return rc;
+    }
+    if (after.files == 0 && !after.manifest.valid) {
+        return p->guard->keeps_releases
+                   ? reject(p->name, key, "belongs to a release, which would be deleted",
+                            "release delete", " ID, or --ignore-releases", err)
+                   : 0;
     }
     manifest = find_write(p->guard, before.manifest.key);
     /* A damaged release may be restored step by step. */
@@ -383,6 +390,27 @@ static int check_copied(struct prefix *p, bool *touched, struct err *err)
     return 0;
 }
 
+/* Warns if hosts could not use a stored release that the command activates. The check
+ * reads the store, so it is skipped if the command also writes files or other keys. */
+static void warn_activated(struct prefix *p, const struct release_pointer *was,
+                           const struct release_pointer *is)
+{
+    struct guard *guard = p->guard;
+    struct file_source files;
+
+    if (is == NULL || (was != NULL && slice_eq(was->release, is->release))) {
+        return;
+    }
+    for (struct guard_change *c = guard->changes; c < guard->changes + guard->n; c++) {
+        if (c->action == GUARD_PUT && !guard_is_pointer(key_of(c))) {
+            return;
+        }
+    }
+    file_source_release(&files, guard->client, is->release, slice_of(NULL, 0),
+                        p->pointers[BEFORE].revision);
+    validate_release(guard->client, &files, false, &(struct err){0});
+}
+
 /* A canary pointer may be removed. One that is already broken may stay as it is. */
 static int check_pointer(struct prefix *p, struct slice who, struct err *err)
 {
@@ -392,6 +420,9 @@ static int check_pointer(struct prefix *p, struct slice who, struct err *err)
     bool usable;
     int rc = is_usable(p, is, AFTER, &usable, err);
 
+    if (rc == 0 && usable) {
+        warn_activated(p, was, is);
+    }
     if (rc != 0 || usable) {
         return rc;
     }

@@ -21,6 +21,7 @@ struct guard {
     /* The values are new rather than restored. Then a manifest or switch record may not
      * be replaced. */
     bool authored;
+    bool keeps_releases;  /* not even an unused release may be deleted */
     struct slice trusted; /* "<prefix>/" whose layout the caller maintains, or empty */
     struct guard_change *changes; /* private, as all below */
     size_t n, room;
@@ -35,7 +36,7 @@ bool guard_is_pointer(struct slice key);
 void guard_add(struct guard *guard, enum guard_action action, struct slice key,
                struct slice value);
 
-/* Returns ERR_EXISTS with the reason and the command to use instead. Prints a warning for
+/* Returns ERR_UNSAFE with the reason and the command to use instead. Prints a warning for
  * keys that harm no release, but that hosts ignore. */
 int guard_check(struct guard *guard, struct err *err);
 

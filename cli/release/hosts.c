@@ -19,6 +19,13 @@
 #define CONNECTED_MS 60000
 #define WHY_SHOWN    300
 
+/* For which reports to read the age, which costs a call each. */
+enum ages {
+    AGES_NONE,
+    AGES_OF_PROBLEMS,
+    AGES_ALL,
+};
+
 void hosts_age_text(int64_t age_ms, char out[HOSTS_AGE_MAX])
 {
     static const struct {
@@ -113,7 +120,7 @@ static void read_report(struct host_info *info, const struct hosts *hosts,
     info->assigned = info->pointer != NULL ? info->pointer->name.id : slice_of("", 0);
 }
 
-static int read_reports(struct hosts *hosts, struct client *client, bool ages,
+static int read_reports(struct hosts *hosts, struct client *client, enum ages ages,
                         struct arena *arena, struct err *err)
 {
     struct slice base = hosts->pointers.layout.base;
@@ -142,7 +149,10 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
             read_report(&hosts->items[hosts->n], hosts,
                         slice_of(kv->key.data + prefix.len, kv->key.len - prefix.len), kv,
                         arena);
-            rc = ages ? read_age(&hosts->items[hosts->n], client, kv->lease, err) : 0;
+            if (ages == AGES_ALL ||
+                (ages == AGES_OF_PROBLEMS && hosts->items[hosts->n].why.len > 0)) {
+                rc = read_age(&hosts->items[hosts->n], client, kv->lease, err);
+            }
             hosts->n++;
         }
         if (rc != 0) {
@@ -153,9 +163,8 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
     return rc;
 }
 
-/* The age of each report costs a separate call. */
 static int read_all(struct hosts *hosts, struct client *client, const char *prefix,
-                    bool ages, struct arena *arena, struct err *err)
+                    enum ages ages, struct arena *arena, struct err *err)
 {
     int rc;
 
@@ -171,7 +180,13 @@ static int read_all(struct hosts *hosts, struct client *client, const char *pref
 int hosts_read(struct hosts *hosts, struct client *client, const char *prefix,
                struct arena *arena, struct err *err)
 {
-    return read_all(hosts, client, prefix, true, arena, err);
+    return read_all(hosts, client, prefix, AGES_ALL, arena, err);
+}
+
+int hosts_read_problems(struct hosts *hosts, struct client *client, const char *prefix,
+                        struct arena *arena, struct err *err)
+{
+    return read_all(hosts, client, prefix, AGES_OF_PROBLEMS, arena, err);
 }
 
 void hosts_free(struct hosts *hosts)
@@ -190,7 +205,7 @@ void hosts_warn_no_match(struct session *session, const char *prefix, const char
     struct err err;
     bool matched = false;
 
-    if (read_all(&hosts, session_client(session), prefix, false, &arena, &err) != 0) {
+    if (read_all(&hosts, session_client(session), prefix, AGES_NONE, &arena, &err) != 0) {
         arena_close(&arena); /* publishing needs no permission to read reports */
         return;
     }
@@ -219,12 +234,22 @@ void hosts_warn_no_match(struct session *session, const char *prefix, const char
 
 enum host_answer host_answer(const struct host_info *info)
 {
+    if (info->state == HOST_REFUSED && info->wanted.len == 0) {
+        return HOST_REJECTED; /* it cannot even read its pointer */
+    }
     if (!slice_eq(info->wanted, info->assigned) || info->trying.len > 0) {
         return HOST_PENDING; /* it has not seen or not finished the switch */
     }
     return info->state != HOST_RUNS                  ? HOST_REJECTED
            : slice_eq(info->release, info->assigned) ? HOST_APPLIED
                                                      : HOST_PENDING;
+}
+
+bool host_is_current(const struct host_info *info)
+{
+    bool on_trial = info->trying.len > 0 && slice_eq(info->trying, info->assigned);
+
+    return info->why.len == 0 && (on_trial || host_answer(info) == HOST_APPLIED);
 }
 
 char *host_problem_text(const struct host_info *info)

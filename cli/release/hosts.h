@@ -31,6 +31,10 @@ struct hosts {
 /* The strings of the items are allocated from the arena. */
 int hosts_read(struct hosts *hosts, struct client *client, const char *prefix,
                struct arena *arena, struct err *err);
+
+/* Like hosts_read, but faster: only a host that reports a reason can be `connected`. */
+int hosts_read_problems(struct hosts *hosts, struct client *client, const char *prefix,
+                        struct arena *arena, struct err *err);
 void hosts_free(struct hosts *hosts);
 
 /* Warns on stderr if hosts report but none matches who, since no host would get the
@@ -45,6 +49,10 @@ enum host_answer {
 };
 
 enum host_answer host_answer(const struct host_info *info);
+
+/* Whether the host has installed its assigned release, perhaps on trial, and reports no
+ * difference from its current rendering. */
+bool host_is_current(const struct host_info *info);
 
 #define HOSTS_WAIT_HELP "wait until the hosts run the release; fail if one refuses it"
 

@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "cli/errors.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
 #include "cli/release/hosts.h"
@@ -18,7 +19,7 @@ struct tally {
     size_t all; /* connected hosts that are assigned the release */
     size_t done;
     const struct host_info *rejected; /* a host that rejected it */
-    const struct host_info *pending;  /* a host that has not responded */
+    const struct host_info *pending;  /* a host whose files are not current */
 };
 
 /* Returns the pointer that assigns the step's release, or NULL if it has changed. */
@@ -46,7 +47,7 @@ static struct tally count(const struct hosts *hosts,
             continue;
         }
         tally.all++;
-        if (answer == HOST_APPLIED) {
+        if (answer == HOST_APPLIED && host_is_current(info)) {
             tally.done++;
         } else if (answer == HOST_REJECTED && info->rev > pointer->rev &&
                    info->state != HOST_WAITS) { /* a waiting host is not the cause */
@@ -84,17 +85,20 @@ static void explain_refusal(const struct host_info *info, struct err *err)
 
 static void explain_late(const struct tally *tally, const char *id, struct err *err)
 {
-    char *name =
-        quote_unless_plain(slice_str(tally->pending != NULL ? tally->pending->name : ""));
+    const struct host_info *info = tally->pending;
+    char *name, *state;
 
-    if (tally->all == 0) {
+    if (info == NULL) {
         err_set(err, ERR_REFUSED, "no connected host is assigned %s", id);
-    } else {
-        err_set(err, ERR_REFUSED,
-                "%s runs on %zu of %zu hosts; %s has not applied it yet", id, tally->done,
-                tally->all, name);
+        return;
     }
+    name = quote_unless_plain(slice_str(info->name));
+    state = host_answer(info) == HOST_APPLIED ? host_warning_text(info)
+                                              : mem_strdup("has not applied it yet");
+    err_set(err, ERR_REFUSED, "%s runs on %zu of %zu hosts; %s %s", id, tally->done,
+            tally->all, name, state);
     free(name);
+    free(state);
 }
 
 /* Returns true and sets *code once the outcome is known. */
@@ -119,8 +123,8 @@ static bool decide(struct session *session, const struct hosts *hosts,
                 text, tally.done, tally.all);
         *code = EXIT_OK;
     } else if (pointer == NULL) {
-        err_set(err, ERR_EXISTS, "another client has switched from %s to another release",
-                text);
+        err_set(err, ERR_CONFLICT,
+                "another client has switched from %s to another release", text);
         *code = EXIT_CONDITION;
     } else if (late) {
         explain_late(&tally, text, err);

@@ -68,8 +68,8 @@ bool import_fits_txn(const struct tree *tree, struct slice base);
 int import_plain(struct import *import, struct import_result *result, struct err *err);
 
 /* Stores a release, unless the current one has the same files, switches the pointer, and
- * applies --prune and --keep. Returns ERR_EXISTS if another import switched first or the
- * plan is refused; the stored files are then removed. */
+ * applies --prune and --keep. Returns ERR_CONFLICT if another import switched first; the
+ * stored files are then removed. Also returns the errors of import_plan. */
 int import_release(struct import *import, struct import_result *result, struct err *err);
 
 /* ---- the files of a release ---- */
@@ -84,7 +84,7 @@ struct storing {
 };
 
 /* Stores the files in as many transactions as needed. Returns ERR_TOO_BIG if the server
- * rejects a file's size, or ERR_EXISTS if the release already has keys. */
+ * rejects a file's size, or ERR_CONFLICT if the release already has keys. */
 int import_store(struct storing *storing, struct err *err);
 
 #endif

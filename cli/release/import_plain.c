@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
 #include "cli/release/ownership.h"
@@ -293,7 +294,7 @@ int import_plain(struct import *import, struct import_result *result, struct err
         arena_close(&arena);
     }
     if (rc == 0 && !done) {
-        return err_set(err, ERR_EXISTS,
+        return err_set(err, ERR_CONFLICT,
                        "other clients keep changing keys under %.*s; nothing was stored",
                        (int)import->layout.base.len,
                        (const char *)import->layout.base.ptr);

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "cli/errors.h"
 #include "cli/files/copy_mark.h"
 #include "cli/print/quote.h"
 
@@ -76,7 +77,7 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     if (options->onto == NULL && !options->staged &&
         copy_mark_is_filtered(plan->import->tree->name)) {
         return err_set(
-            err, ERR_EXISTS,
+            err, ERR_UNSAFE,
             "the directory was exported with --render or --pipe, so it may hold "
             "decrypted secrets. Export to a new directory without those options; "
             "to import anyway, pass --onto current");
@@ -88,7 +89,7 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     }
     id = switching_id_text(live);
     old = quote_unless_plain(onto);
-    rc = err_set(err, ERR_EXISTS,
+    rc = err_set(err, ERR_UNMET,
                  "the current release is %s, %s %s; to compare them: kvctl release "
                  "diff %s %s %s%s",
                  id, options->onto != NULL ? "not" : "but the directory is a copy of",
@@ -119,7 +120,7 @@ static int refuse_rolled_back(const struct import_plan *plan,
 {
     char *id = switching_id_text(done->back.id);
     char *message = quote_unless_plain(done->message);
-    int rc = err_set(err, ERR_EXISTS,
+    int rc = err_set(err, ERR_UNSAFE,
                      "these files were rolled back as %s%s%s; change them, or restore "
                      "that release manually: %skvctl release switch %s %s",
                      id, *message != '\0' ? ": " : "", message,

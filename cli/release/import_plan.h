@@ -24,12 +24,14 @@ struct import_plan {
     struct key_range freed[LIMIT_TXN_OPS]; /* deleted early to make room under a quota */
     size_t n_freed;
     size_t freed_releases;
-    size_t freed_keys; /* outside the releases */
-    bool atomic;       /* they are deleted in the transaction of the switch */
+    size_t freed_records; /* of the switch log; their ranges follow those of releases */
+    size_t freed_keys;    /* outside the releases */
+    bool atomic;          /* they are deleted in the transaction of the switch */
 };
 
-/* Returns ERR_EXISTS if the current release is not that of --onto, these files were
- * rolled back, some hosts are testing another release, or the ID is in use. */
+/* Returns ERR_UNMET if the current release is not that of --onto, ERR_EXISTS if the ID is
+ * in use, or ERR_UNSAFE if these files were rolled back or may hold decrypted secrets, or
+ * if some hosts are testing another release. */
 int import_plan(struct import *import, struct import_plan *plan, struct err *err);
 
 /* The last step of import_plan. Returns the errors of preflight_check. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/minmax.h"
+#include "cli/errors.h"
 #include "cli/files/copy_mark.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
@@ -125,7 +126,7 @@ static int store(struct import_plan *plan, struct err *err)
     if (rc == 0 && !plan->stored) {
         plan->revision = storing.revision;
     }
-    return rc == ERR_UNKNOWN || (rc != 0 && rc != ERR_EXISTS && storing.revision > 0)
+    return rc == ERR_UNKNOWN || (rc != 0 && rc != ERR_CONFLICT && storing.revision > 0)
                ? clean_up(plan, rc, err)
                : rc;
 }
@@ -179,10 +180,24 @@ static int switch_to(struct import_plan *plan, int64_t *revision, struct err *er
         txn_build_if_there(&txn, release_manifest_key(plan->release, txn.arena));
     }
     rc = switching_send(&plan->switching, import->session, &txn, revision, err);
-    if (rc == ERR_EXISTS && !plan->stored && !is_contended(plan)) {
+    if (rc == ERR_CONFLICT && !plan->stored && !is_contended(plan)) {
         drop_new(plan);
     }
     return switching_denied(rc, import->client) ? explain_denied(plan, rc, err) : rc;
+}
+
+static int free_records(const struct import_plan *plan, struct err *err)
+{
+    struct session *session = plan->import->session;
+    Etcdserverpb__TxnResponse *res;
+    struct txn_build txn;
+
+    txn_build_init(&txn, &session->arena);
+    for (size_t i = 0; i < plan->freed_records; i++) {
+        txn_build_del(&txn, api_slice(plan->freed[2 * plan->freed_releases + i].key),
+                      slice_of(NULL, 0));
+    }
+    return session_call(session, &client_txn, &txn.request.base, &res, err);
 }
 
 /* Each release is a range of files followed by its manifest. */
@@ -192,12 +207,15 @@ static int free_first(struct import_plan *plan, struct err *err)
     bool done = true;
     int rc = 0;
 
-    for (size_t i = 0; rc == 0 && done && i < plan->n_freed; i += 2) {
+    for (size_t i = 0; rc == 0 && done && i < 2 * plan->freed_releases; i += 2) {
         rc = retention_delete(import->client, &import->layout,
                               api_slice(plan->freed[i].key), plan->pointers.revision,
                               &done, err);
     }
-    return rc == 0 && !done ? err_set(err, ERR_EXISTS,
+    if (rc == 0 && done && plan->freed_records > 0) {
+        rc = free_records(plan, err);
+    }
+    return rc == 0 && !done ? err_set(err, ERR_CONFLICT,
                                       "another client switched first; nothing was stored")
                             : rc;
 }
@@ -348,7 +366,13 @@ static int try_import(struct import *import, struct import_plan *plan,
         return show_diff(plan, err);
     }
     rc = store_and_switch(plan, result, err);
-    *again = rc == ERR_EXISTS && is_contended(plan);
+    if (rc == 0 && plan->freed_records > 0) {
+        fprintf(stderr,
+                "warning: the quota is full, so %zu older record%s removed from the "
+                "release log\n",
+                plan->freed_records, plan->freed_records == 1 ? " was" : "s were");
+    }
+    *again = rc == ERR_CONFLICT && is_contended(plan);
     return rc;
 }
 

@@ -1,7 +1,8 @@
 /* Checks the writes of a release import (preflight.h). Keys that --keep and --prune
  * remove are normally deleted after the switch. If a quota has no room for that, they are
  * deleted in the transaction of the switch or, for a release that needs several
- * transactions, before it. What hosts use or may roll back to is never deleted early. */
+ * transactions, before it. What hosts use or may roll back to is never deleted early.
+ * If that is not enough, --keep also deletes the log records of deleted releases. */
 #include "cli/release/import_plan.h"
 
 #include "base/limits.h"
@@ -68,6 +69,59 @@ static int free_range(struct import_plan *plan, struct preflight *check,
     return preflight_count_delete(check, range, keys, err);
 }
 
+/* Is the release stored, and not among those that are deleted early? */
+static bool remains(const struct import_plan *plan, const struct catalog *catalog,
+                    struct slice id)
+{
+    const struct release_info *info = id.len > 0 ? catalog_get(catalog, id) : NULL;
+
+    for (size_t i = 0; info != NULL && i < plan->freed_releases; i++) {
+        if (slice_eq(api_slice(plan->freed[2 * i].key), info->prefix)) {
+            return false;
+        }
+    }
+    return info != NULL;
+}
+
+/* No rollback needs a record whose releases are all gone. */
+static bool is_obsolete(const struct import_plan *plan, const struct catalog *catalog,
+                        const struct release_switch *record)
+{
+    for (size_t i = 0; i < plan->switching.n_dropped; i++) {
+        if (plan->switching.dropped[i] == record) {
+            return false; /* already counted */
+        }
+    }
+    for (size_t i = 0; i < record->n_steps; i++) {
+        if (remains(plan, catalog, record->steps[i].from) ||
+            remains(plan, catalog, record->steps[i].to)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Oldest first. Records of rollbacks go last, because they also keep the withdrawn files
+ * from being imported again. The newest record has the checksums that hosts verify. */
+static void free_records(struct import_plan *plan, struct preflight *check,
+                         const struct catalog *catalog, size_t max)
+{
+    for (int rollbacks = 0; rollbacks <= 1; rollbacks++) {
+        for (size_t i = plan->pointers.n_log;
+             i > 1 && plan->n_freed < max && preflight_quotas(check, NULL) != 0; i--) {
+            const struct release_switch *record = &plan->pointers.log[i - 1];
+
+            if ((record->back.id.len > 0) == rollbacks &&
+                is_obsolete(plan, catalog, record)) {
+                plan->freed[plan->n_freed++] =
+                    (struct key_range){.key = api_bytes(record->key)};
+                preflight_count(check, record->key, record->size, PREFLIGHT_ABSENT);
+                plan->freed_records++;
+            }
+        }
+    }
+}
+
 /* max: the number of ranges that may be deleted. */
 static int free_releases(struct import_plan *plan, struct preflight *check, size_t max,
                          struct err *err)
@@ -103,6 +157,9 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
             rc = rc == 0 ? free_range(plan, check, manifest, &keys, err) : rc;
             plan->freed_releases++;
         }
+    }
+    if (rc == 0) {
+        free_records(plan, check, &retention.catalog, max);
     }
     retention_close(&retention);
     return rc;

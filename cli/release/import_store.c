@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/errors.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
 #include "cli/print/progress.h"
@@ -103,7 +104,7 @@ static int send(struct storing *storing, struct txn_build *txn, struct err *err)
     storing->revision = res->header != NULL ? res->header->revision : 0;
     return res->succeeded
                ? 0
-               : err_set(err, ERR_EXISTS,
+               : err_set(err, ERR_CONFLICT,
                          "another client is storing %.*s; choose another --release-id",
                          (int)storing->release.len, (const char *)storing->release.ptr);
 }

@@ -24,7 +24,8 @@ struct preflight_quota {
     const Kvd__V1__Quota *limits;
     int64_t bytes; /* net change */
     int64_t keys;
-    bool adds_bytes, adds_keys; /* a write of PREFLIGHT_ADDS does */
+    int64_t deferred_bytes, deferred_keys; /* freed only after the puts */
+    bool adds_bytes, adds_keys;            /* a write of PREFLIGHT_ADDS does */
 };
 
 int preflight_open(struct preflight *check, struct client *client, bool authored,
@@ -100,6 +101,18 @@ void preflight_add(struct preflight *check, enum guard_action action, struct sli
     if (action != GUARD_KEEP) {
         preflight_count(check, key, old_size,
                         action == GUARD_PUT ? value.len : PREFLIGHT_ABSENT);
+    }
+}
+
+void preflight_defer_delete(struct preflight *check, struct slice key, size_t old_size)
+{
+    for (size_t i = 0; i < check->n_quotas; i++) {
+        struct preflight_quota *quota = &check->quotas[i];
+
+        if (slice_starts_with(key, api_slice(quota->limits->prefix))) {
+            quota->deferred_bytes += pair_bytes(key, old_size);
+            quota->deferred_keys++;
+        }
     }
 }
 
@@ -180,12 +193,14 @@ int preflight_quotas(const struct preflight *check, struct err *err)
     for (size_t i = 0; i < check->n_quotas; i++) {
         const struct preflight_quota *quota = &check->quotas[i];
         const Kvd__V1__Quota *q = quota->limits;
-        bool bytes = exceeds(q->bytes, quota->bytes, check->staged && quota->adds_bytes,
+        int64_t more_bytes = quota->bytes + (check->staged ? quota->deferred_bytes : 0);
+        int64_t more_keys = quota->keys + (check->staged ? quota->deferred_keys : 0);
+        bool bytes = exceeds(q->bytes, more_bytes, check->staged && quota->adds_bytes,
                              q->max_bytes);
-        int64_t added = bytes ? quota->bytes : quota->keys;
+        int64_t added = bytes ? more_bytes : more_keys;
 
-        if (bytes || exceeds(q->keys, quota->keys, check->staged && quota->adds_keys,
-                             q->max_keys)) {
+        if (bytes ||
+            exceeds(q->keys, more_keys, check->staged && quota->adds_keys, q->max_keys)) {
             char *prefix = quote_text(api_slice(q->prefix), KEY_SHOWN);
 
             err_set(err, ERR_REFUSED,

@@ -47,6 +47,10 @@ void preflight_add(struct preflight *check, enum guard_action action, struct sli
 void preflight_count(struct preflight *check, struct slice key, size_t old_size,
                      size_t new_size);
 
+/* Marks an added delete that follows the puts, and so makes no room for them if the
+ * writes are staged. */
+void preflight_defer_delete(struct preflight *check, struct slice key, size_t old_size);
+
 /* Counts the deletion of a range for the quota check. */
 int preflight_count_delete(struct preflight *check, struct key_range range, size_t *keys,
                            struct err *err);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "cli/errors.h"
 #include "cli/files/folder_swap.h"
 #include "cli/files/layers.h"
 #include "cli/filter/layers_write.h"
@@ -47,7 +48,7 @@ int staging_open(struct staging *staging, const struct catalog *catalog,
         char *id = switching_id_text(info->id);
 
         rc =
-            err_set(err, ERR_EXISTS,
+            err_set(err, ERR_DAMAGED,
                     "%s has no valid manifest, so its file modes are unknown; export it, "
                     "set the modes and import it",
                     id);

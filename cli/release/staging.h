@@ -10,7 +10,7 @@ struct staging {
     char *files; /* the release, below root */
 };
 
-/* Returns ERR_EXISTS if the release is incomplete or was modified. Close the staging
+/* Returns ERR_DAMAGED if the release is incomplete or was modified. Close the staging
  * directory after a failure too. */
 int staging_open(struct staging *staging, const struct catalog *catalog,
                  const char *prefix, const struct release_info *info, struct arena *arena,

@@ -11,6 +11,7 @@
 #include "api/status.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "cli/errors.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 #include "cli/release/last_writer.h"
@@ -164,7 +165,7 @@ static int refuse_while_testing(const struct release_pointers *before,
 {
     char *id = switching_id_text(other->name.id);
     char *who = quote_unless_plain(other->who);
-    int rc = err_set(err, ERR_EXISTS,
+    int rc = err_set(err, ERR_UNSAFE,
                      "%s is being tested on @%s; roll it back first (kvctl release "
                      "rollback %.*s), or release it to all hosts",
                      id, who, (int)before->layout.base.len - 1,
@@ -413,7 +414,7 @@ int switching_explain(const struct switching *s, struct session *session, struct
         return rc;
     }
     if (now.n_log == 0 || now.log[0].rev <= s->before->revision) {
-        return err_set(err, ERR_EXISTS,
+        return err_set(err, ERR_CONFLICT,
                        "another client changed %s/current or the files of this "
                        "release; nothing was switched. Check the log and retry: kvctl "
                        "release log %s",
@@ -424,7 +425,7 @@ int switching_explain(const struct switching *s, struct session *session, struct
     who = *last_writer_name(&writer) != '\0'
               ? quote_unless_plain(slice_str(last_writer_name(&writer)))
               : mem_strdup("another client");
-    rc = err_set(err, ERR_EXISTS,
+    rc = err_set(err, ERR_CONFLICT,
                  "%s switched first%s%s; nothing was switched. Compare, then try again: "
                  "kvctl release diff %s",
                  who, now.log[0].message.len > 0 ? ": " : "",

@@ -34,7 +34,7 @@ int switching_check_message(const char *message, struct err *err);
 int switching_check_who(const char *who, struct err *err);
 
 /* Plans a switch for who (len 0: all hosts). If to.id is empty, the pointer is deleted
- * and its hosts follow the default pointer. Returns ERR_EXISTS for a switch of all hosts
+ * and its hosts follow the default pointer. Returns ERR_UNSAFE for a switch of all hosts
  * while some are testing another release. */
 int switching_plan(struct switching *out, const struct release_pointers *before,
                    struct slice who, struct release_name to, struct slice message,
@@ -60,13 +60,13 @@ void switching_add(const struct switching *switching, struct txn_build *txn);
 void switching_add_release(struct txn_build *txn, struct slice release, struct slice file,
                            int64_t rev);
 
-/* Sends a transaction that contains the switch. Returns ERR_EXISTS, with nothing changed,
- * if another client switched first or a comparison of the caller failed. Returns
+/* Sends a transaction that contains the switch. Returns ERR_CONFLICT, with nothing
+ * changed, if another client switched first or a comparison of the caller failed. Returns
  * ERR_UNKNOWN if the outcome could not be determined. */
 int switching_send(const struct switching *switching, struct session *session,
                    struct txn_build *txn, int64_t *revision, struct err *err);
 
-/* Explains a conflict by naming the client that switched first. Returns ERR_EXISTS. */
+/* Explains a conflict by naming the client that switched first. Returns ERR_CONFLICT. */
 int switching_explain(const struct switching *switching, struct session *session,
                       struct err *err);
 

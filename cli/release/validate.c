@@ -8,21 +8,32 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <yaml.h>
 
-#include "base/check.h"
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/filter/filter.h"
+#include "base/yaml_input.h"
+#include "cli/filter/filter_folder.h"
 #include "cli/filter/template.h"
+#include "cli/load/formats.h"
+#include "cli/print/quote.h"
+#include "cli/release/switching.h"
 #include "cli/run/child.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define PATH_SHOWN      200
 
 static const char *const leftovers[] = {"*~",     ".*.sw[a-p]", "#*#",   ".#*",
                                         "*.orig", "*.rej",      "*.bak", ".DS_Store"};
 
-static const char *const parsed[] = {"*.json", "*.yaml", "*.yml", ("*" FILTER_TEMPLATE)};
+/* The checks of one set of files. */
+struct validation {
+    struct client *client;
+    struct filter *filter;   /* that of a host with --render */
+    const struct tree *tree; /* NULL: only what concerns hosts is checked */
+    struct err unread;       /* why keys could not be read; code 0: they could */
+    size_t warnings;
+};
 
 /* In order of severity. */
 enum fault {
@@ -126,15 +137,18 @@ static const char *take_event(struct yaml_names *names, const yaml_event_t *even
 
 static enum fault parse_yaml(struct slice text, struct err *err)
 {
-    struct yaml_names names = {json_object(), json_array()};
+    struct yaml_names names;
     enum fault fault = FAULT_NONE;
     yaml_parser_t parser;
     yaml_event_t event;
     bool ended = false;
-    int ready = yaml_parser_initialize(&parser);
+    size_t line;
 
-    CHECK(ready == 1);
-    yaml_parser_set_input_string(&parser, text.ptr, text.len);
+    if (yaml_input_open(&parser, text, &line, err) != 0) {
+        err_prefix(err, ERR_INVALID, "line %zu", line);
+        return FAULT_SYNTAX;
+    }
+    names = (struct yaml_names){json_object(), json_array()};
     while (!ended && yaml_parser_parse(&parser, &event) == 1) {
         const char *problem = take_event(&names, &event);
 
@@ -147,8 +161,7 @@ static enum fault parse_yaml(struct slice text, struct err *err)
         yaml_event_delete(&event);
     }
     if (!ended) {
-        size_t line = parser.problem_mark.line + 1;
-
+        line = parser.problem_mark.line + 1;
         /* An encoding error has an offset instead of a line. */
         for (size_t i = 0; i < parser.problem_offset && i < text.len; i++) {
             line += text.ptr[i] == '\n';
@@ -163,10 +176,28 @@ static enum fault parse_yaml(struct slice text, struct err *err)
     return fault;
 }
 
+/* .NET allows comments and trailing commas. */
+static enum fault parse_appsettings(struct slice text, struct err *err)
+{
+    size_t skip =
+        slice_starts_with(text, slice_str(BYTE_ORDER_MARK)) ? strlen(BYTE_ORDER_MARK) : 0;
+    struct load_pairs pairs;
+    int rc;
+
+    load_pairs_open(&pairs, "as .NET reads it", LOAD_JSON);
+    pairs.quiet = true;
+    rc = load_json(&pairs, slice_of(text.ptr + skip, text.len - skip), err);
+    load_pairs_close(&pairs);
+    return rc == 0 ? FAULT_NONE : FAULT_SYNTAX;
+}
+
 static enum fault parse_data(const char *path, struct slice content, struct err *err)
 {
     struct slice text = content.len > 0 ? content : slice_str("");
 
+    if (is_named(path, "appsettings*.json") && parse_json(text, 0, err) != FAULT_NONE) {
+        return parse_appsettings(text, err);
+    }
     if (is_named(path, "*.json")) {
         return parse_json(text, 0, err) != FAULT_NONE
                    ? FAULT_SYNTAX
@@ -176,28 +207,36 @@ static enum fault parse_data(const char *path, struct slice content, struct err 
                                                                : FAULT_NONE;
 }
 
-/* A key that this user cannot read is no fault of the template. */
-static bool renders(struct client *client, const struct template *template,
+static struct validation validation_of(struct client *client, const struct tree *tree)
+{
+    static const struct filter_options host = {
+        .render = true, .quiet = true, .host = "host"};
+
+    return (struct validation){
+        .client = client, .filter = filter_open(&host, client, 0), .tree = tree};
+}
+
+/* A key that cannot be read is no fault of the template. */
+static bool renders(struct validation *v, const char *path, struct slice content,
                     struct arena *arena, struct err *err)
 {
-    struct slice result = slice_before_last(slice_str(template->name), '.');
-    struct values_store moment = {.client = client};
-    struct buf out = BUF_SECRET(LIMIT_FILTERED);
-    struct values values;
-    int rc;
+    struct filter_file file = {.path = slice_str(path), .content = content};
+    int rc = v->unread.code == 0 ? filter_apply(v->filter, &file, err) : v->unread.code;
 
-    values_open(&values, values_of_store, &moment);
-    rc = template_render(template, &values, "host", &out, err);
     if (rc == 0 &&
-        parse_data(slice_text(result, arena), buf_slice(&out), err) != FAULT_NONE) {
+        parse_data(slice_text(file.path, arena), file.content, err) != FAULT_NONE) {
         rc = err_prefix(err, ERR_INVALID, "after rendering");
     }
-    if (rc == ERR_REFUSED) {
-        fprintf(stderr, "note: the template was not checked: %s\n", err->text);
+    if (rc == ERR_NOT_FOUND || rc == ERR_INVALID || rc == ERR_TOO_BIG) {
+        return false;
     }
-    values_close(&values);
-    buf_close(&out);
-    return rc != ERR_NOT_FOUND && rc != ERR_INVALID && rc != ERR_TOO_BIG;
+    if (rc != 0 && v->unread.code == 0) {
+        fprintf(stderr, "note: the template was not checked: %s\n", err->text);
+        if (!switching_denied(rc, v->client)) {
+            v->unread = *err;
+        }
+    }
+    return true;
 }
 
 int validate_template(struct slice path, struct slice content, struct err *err)
@@ -213,24 +252,8 @@ int validate_template(struct slice path, struct slice content, struct err *err)
     return rc == 0 ? 0 : ERR_INVALID;
 }
 
-int validate_templates(struct file_source *files, struct err *err)
-{
-    int rc;
-
-    while ((rc = file_source_next(files, err)) == 0 && files->item.path.ptr != NULL) {
-        if (validate_template(files->item.path, files->item.content, err) != 0) {
-            rc = err_prefix(err, ERR_INVALID,
-                            "hosts would reject a template of this release; import a "
-                            "corrected one, or switch to another");
-            break;
-        }
-    }
-    file_source_close(files);
-    return rc;
-}
-
-static enum fault find_fault(struct client *client, const char *path,
-                             struct slice content, struct err *err)
+static enum fault find_fault(struct validation *v, const char *path, struct slice content,
+                             struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     enum fault fault = FAULT_NONE;
@@ -241,8 +264,7 @@ static enum fault find_fault(struct client *client, const char *path,
     }
     if (template_parse(&template, path, content, &arena, err) != 0) {
         fault = FAULT_TEMPLATE;
-    } else if (!template.has_filter && client != NULL &&
-               !renders(client, &template, &arena, err)) {
+    } else if (!template.has_filter && !renders(v, path, content, &arena, err)) {
         fault = FAULT_MEANING;
     } else if (template.warning.code != 0) {
         *err = template.warning;
@@ -255,75 +277,164 @@ static enum fault find_fault(struct client *client, const char *path,
 int validate_edit(struct client *client, const char *path, struct slice old,
                   struct slice edited, struct err *err)
 {
-    enum fault before = old.ptr != NULL ? find_fault(client, path, old, err) : FAULT_NONE;
+    struct validation v = validation_of(client, NULL);
+    enum fault before = old.ptr != NULL ? find_fault(&v, path, old, err) : FAULT_NONE;
+    enum fault after = find_fault(&v, path, edited, err);
 
+    filter_close(v.filter);
     /* An edit must repair such a template, and may not add another fault instead. */
-    return find_fault(client, path, edited, err) >
-                   (before == FAULT_TEMPLATE ? FAULT_NONE : before)
+    return after > (before == FAULT_TEMPLATE ? FAULT_NONE : before)
                ? err_prefix(err, ERR_INVALID, "%s", path)
                : 0;
 }
 
-/* Sets warning->code if the file deserves a warning. */
-static int inspect(struct client *client, const struct tree *tree,
-                   const struct tree_file *file, struct err *warning, struct err *err)
+/* A file that is about to be imported. Sets warning->code if it deserves a warning. */
+static int inspect_new(struct validation *v, const char *path, struct slice content,
+                       struct err *warning, struct err *err)
 {
-    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    struct slice content;
-    enum fault fault;
-    bool known = false;
-    int rc;
+    enum fault fault = find_fault(v, path, content, warning);
 
+    if (fault == FAULT_TEMPLATE) {
+        return err_set(err, ERR_INVALID,
+                       "%s; nothing was stored. If the file is not a template, "
+                       "remove " FILTER_TEMPLATE " from its name",
+                       warning->text);
+    }
+    if (fault == FAULT_NONE) {
+        warning->code = 0;
+    }
     for (size_t i = 0; i < ARRAY_LEN(leftovers); i++) {
-        if (is_named(file->path, leftovers[i])) {
+        if (is_named(path, leftovers[i])) {
             err_set(warning, ERR_INVALID, "looks like a backup or editor file");
-            return 0;
         }
     }
-    for (size_t i = 0; i < ARRAY_LEN(parsed); i++) {
-        known |= is_named(file->path, parsed[i]);
+    return 0;
+}
+
+/* The same for a file of a stored release. */
+static int inspect_stored(struct validation *v, const char *path, struct slice content,
+                          struct arena *arena, struct err *warning, struct err *err)
+{
+    if (validate_template(slice_str(path), content, err) != 0) {
+        return err_prefix(err, ERR_INVALID,
+                          "hosts would reject a template of this release; import a "
+                          "corrected one, or switch to another");
     }
-    if (!known) {
-        return 0;
-    }
-    rc = tree_read(tree, file, &arena, &content, err);
-    fault = rc == 0 ? find_fault(client, file->path, content, warning) : FAULT_NONE;
-    if (fault == FAULT_TEMPLATE) {
-        rc = err_set(err, ERR_INVALID,
-                     "%s; nothing was stored. If the file is not a template, "
-                     "remove " FILTER_TEMPLATE " from its name",
-                     warning->text);
-    }
-    if (fault == FAULT_NONE || fault == FAULT_TEMPLATE) {
+    if (!filter_renders(v->filter, slice_str(path)) ||
+        renders(v, path, content, arena, warning)) {
         warning->code = 0;
+    }
+    return 0;
+}
+
+static int inspect(struct validation *v, const struct file_item *file, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const char *path = slice_text(file->path, &arena);
+    struct err warning = {0};
+    int rc = v->tree != NULL
+                 ? inspect_new(v, path, file->content, &warning, err)
+                 : inspect_stored(v, path, file->content, &arena, &warning, err);
+
+    if (rc == 0 && warning.code != 0) {
+        char *name = v->tree != NULL ? tree_path_text(v->tree, path)
+                                     : plain_text(file->path, PATH_SHOWN);
+
+        fprintf(stderr, "warning: %s: %s\n", name, warning.text);
+        free(name);
+        v->warnings++;
     }
     arena_close(&arena);
     return rc;
 }
 
+static void warn_hosts(struct validation *v, const struct err *why)
+{
+    fprintf(stderr, "warning: hosts with --render would reject these files: %s\n",
+            why->text);
+    v->warnings++;
+}
+
+/* An empty list is valid, but a mistyped prefix looks the same. */
+static void note_empty_lists(const struct validation *v)
+{
+    size_t n;
+    const struct values_read *reads = filter_reads(v->filter, &n);
+
+    for (size_t i = 0; i < n; i++) {
+        if (reads[i].prefix && reads[i].n == 0) {
+            char *prefix = plain_text(reads[i].key, PATH_SHOWN);
+
+            fprintf(stderr, "note: no key begins with %s, so its {{each}} is empty now\n",
+                    prefix);
+            free(prefix);
+        }
+    }
+}
+
+static int inspect_all(struct validation *v, struct file_source *files, struct err *err)
+{
+    struct arena arena = {.max = SIZE_MAX / 2}; /* bounded by the input */
+    struct slice *paths = NULL;
+    size_t n = 0, capacity = 0;
+    struct err why;
+    int rc;
+
+    while ((rc = file_source_next(files, err)) == 0 && files->item.path.ptr != NULL &&
+           (rc = inspect(v, &files->item, err)) == 0) {
+        paths = array_grow(paths, n, &capacity, sizeof(*paths));
+        paths[n++] = arena_dup(&arena, files->item.path);
+    }
+    if (rc == 0 && filter_check_names(v->filter, paths, n, &why) != 0) {
+        warn_hosts(v, &why);
+    }
+    if (rc == 0 && filter_check_reads(v->filter, &why) != 0) {
+        warn_hosts(v, &why);
+    }
+    if (rc == 0 && v->tree != NULL) {
+        note_empty_lists(v);
+    }
+    free(paths);
+    arena_close(&arena);
+    return rc;
+}
+
+static int validate_files(struct client *client, const struct tree *tree,
+                          struct file_source *files, bool strict, struct err *err)
+{
+    struct validation v = validation_of(client, tree);
+    int rc = inspect_all(&v, files, err);
+
+    filter_close(v.filter);
+    file_source_close(files);
+    if (rc != 0 || !strict) {
+        return rc;
+    }
+    if (v.warnings > 0) {
+        return err_set(err, ERR_INVALID, "%zu warning%s with --strict; nothing was %s",
+                       v.warnings, v.warnings == 1 ? "" : "s",
+                       tree != NULL ? "stored" : "changed");
+    }
+    if (v.unread.code != 0) {
+        *err = v.unread;
+        return err_prefix(err, err->code, "--strict cannot check the templates");
+    }
+    return 0;
+}
+
 int validate_tree(struct client *client, const struct tree *tree, bool strict,
                   struct err *err)
 {
-    size_t n = 0;
-    int rc = 0;
+    struct file_source files;
 
-    for (size_t i = 0; rc == 0 && i < tree->n; i++) {
-        struct err warning = {0};
+    file_source_folder(&files, tree);
+    return validate_files(client, tree, &files, strict, err);
+}
 
-        rc = inspect(client, tree, &tree->files[i], &warning, err);
-        if (warning.code != 0) {
-            char *path = tree_path_text(tree, tree->files[i].path);
-
-            fprintf(stderr, "warning: %s: %s\n", path, warning.text);
-            free(path);
-            n++;
-        }
-    }
-    return rc == 0 && strict && n > 0
-               ? err_set(err, ERR_INVALID,
-                         "%zu warning%s with --strict; nothing was stored", n,
-                         n == 1 ? "" : "s")
-               : rc;
+int validate_release(struct client *client, struct file_source *files, bool strict,
+                     struct err *err)
+{
+    return validate_files(client, NULL, files, strict, err);
 }
 
 /* The command's stdout goes to stderr, which keeps -w json parseable. */

@@ -5,24 +5,30 @@
 
 #include "cli/release/files.h"
 
-/* Files are checked by the suffix of their path: .json, .yaml, .yml or .kvt. If client is
- * not NULL, a template is also rendered with the cluster's keys, as a host would. */
+/* Files are checked by the suffix of their path: .json, .yaml, .yml or .kvt. Templates
+ * are rendered with the cluster's keys, and names and limits checked, by the code of
+ * hosts. */
 
 /* Returns ERR_INVALID if an edit adds a kind of fault that the old content did not have.
  * JSON with comments, for example, may stay so. old.ptr is NULL for a new file. */
 int validate_edit(struct client *client, const char *path, struct slice old,
                   struct slice edited, struct err *err);
 
-/* Prints a warning for each faulty file and each editor leftover. If strict, any warning
- * results in ERR_INVALID. A malformed template, or one with a filter, always does. */
+/* Prints a warning for each faulty file, editor leftover and reason for hosts to reject
+ * the files. If strict, any warning results in ERR_INVALID. A malformed template, or one
+ * with a filter, always does. */
 int validate_tree(struct client *client, const struct tree *tree, bool strict,
                   struct err *err);
 
 /* Returns ERR_INVALID if the file is a template that no host can parse. */
 int validate_template(struct slice path, struct slice content, struct err *err);
 
-/* The same for all files of a release that is to be activated. Closes the source. */
-int validate_templates(struct file_source *files, struct err *err);
+/* validate_tree for a stored release that is to be activated, limited to templates and
+ * names. Closes the source. */
+int validate_release(struct client *client, struct file_source *files, bool strict,
+                     struct err *err);
+
+#define VALIDATE_STRICT_HELP "fail instead of warning if hosts could not use the release"
 
 /* Runs a shell command with KVD_RELOAD_DIR set to the directory, which holds the tree.
  * Returns ERR_INVALID if the command fails or changes a file. */

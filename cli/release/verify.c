@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cli/errors.h"
 #include "cli/release/files.h"
 #include "cli/release/switching.h"
 
@@ -36,15 +37,15 @@ int verify_release(struct client *client, const struct release_pointers *pointer
     if (catalog_is_complete(info)) {
         rc = contents_sum(client, info->prefix, pointers->revision, arena, sum, err);
     } else if (info->manifest.files == 0) {
-        rc = err_set(err, ERR_EXISTS, "%s has no files", id);
+        rc = err_set(err, ERR_DAMAGED, "%s has no files", id);
     } else {
-        rc = err_set(err, ERR_EXISTS,
+        rc = err_set(err, ERR_DAMAGED,
                      "%s is not finished: %zu of %" PRId64 " files are stored", id,
                      info->files, info->manifest.files);
     }
     if (rc == 0 && is_modified(pointers, info, *sum)) {
         rc = err_set(
-            err, ERR_EXISTS,
+            err, ERR_DAMAGED,
             "the files of %s were changed after it was stored; import them again", id);
     }
     free(id);
@@ -91,6 +92,6 @@ int verify_modified(const struct catalog *catalog, const struct release_info *in
         return 0;
     }
     rc = verify_release(catalog->client, pointers, info, arena, &sum, err);
-    *modified = rc == ERR_EXISTS;
+    *modified = rc == ERR_DAMAGED;
     return *modified ? 0 : rc;
 }

@@ -4,7 +4,7 @@
 
 #include "cli/release/catalog.h"
 
-/* Hashes the files of a release and sets *sum. Returns ERR_EXISTS, with the reason, if
+/* Hashes the files of a release and sets *sum. Returns ERR_DAMAGED, with the reason, if
  * files are missing or do not match the manifest or the sum recorded for a live release.
  */
 int verify_release(struct client *client, const struct release_pointers *pointers,

@@ -4,12 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
 #include "cli/release/hosts.h"
 #include "cli/reload/failures.h"
 #include "cli/reload/reload_parts.h"
 #include "cli/reload/stored.h"
+
+#define PATH_SHOWN 200
 
 /* ---- the log ---- */
 
@@ -60,7 +63,7 @@ static void log_rejection(struct reload *r, const struct rollout_event *cause)
 {
     const struct rollout *state = &r->state;
 
-    if (state->started) {
+    if (state->phase != PHASE_IDLE) {
         log_versions(cause->kind == ROLLOUT_HALTED ? "Skipped %s, keeping %s: %s\n"
                                                    : "Refused %s, keeping %s: %s\n",
                      &state->next, &state->now, cause->why);
@@ -75,19 +78,21 @@ static void log_rejection(struct reload *r, const struct rollout_event *cause)
 /* ---- the directories ---- */
 
 /* A failure is no reason to stop a program that runs well. */
-static void update_backup(struct reload *r)
+static int update_backup(struct reload *r)
 {
     struct err err;
+    int rc = r->backup.swap.folder != NULL
+                 ? stored_back_up(r->options->into, &r->state.now, &r->backup, &err)
+                 : 0;
 
-    if (r->backup.swap.folder != NULL &&
-        stored_back_up(r->options->into, &r->state.now, &r->backup, &err) != 0) {
+    if (rc != 0) {
         fprintf(stderr, "The backup was not updated: %s\n", err.text);
     }
+    return rc;
 }
 
 static void note_replaced(struct reload *r)
 {
-    r->edit_warning[0] = '\0';
     r->restored = false;
     local_edits_reset(r->edits);
 }
@@ -98,7 +103,8 @@ static int install(struct reload *r, struct err *err)
     int rc = config_install_commit(&r->install, &state->next, state->now.known, err);
 
     if (rc == 0) {
-        log_configuration(state->started ? "New configuration" : "Configuration",
+        log_configuration(state->phase != PHASE_IDLE ? "New configuration"
+                                                     : "Configuration",
                           &state->next);
         note_replaced(r);
         r->read_error = (struct err){0};
@@ -107,31 +113,57 @@ static int install(struct reload *r, struct err *err)
 }
 
 /* Records what is known about the installed files. */
-static void relabel(struct reload *r)
+static struct rollout_event save(struct reload *r, bool back_up)
 {
     struct err err;
+    bool saved = config_install_relabel(&r->install, &r->state.now, &err) == 0;
 
-    if (config_install_relabel(&r->install, &r->state.now, &err) != 0) {
+    if (!saved) {
         fprintf(stderr, "%s\n", err.text);
     }
+    if (back_up && update_backup(r) != 0) {
+        saved = false;
+    }
+    return (struct rollout_event){.kind = saved ? ROLLOUT_TICK : ROLLOUT_UNSAVED};
 }
 
-static enum rollout_event_kind revert(struct reload *r, const struct rollout_event *cause)
+/* If this fails, kvctl exits, and the report says that nothing runs. */
+static void revert(struct reload *r, const struct rollout_event *cause)
 {
     struct config_version failed = r->install.now;
-    struct config_version found = {0};
+    struct err err;
 
-    if (config_install_roll_back(&r->install, r->err) != 0) {
-        r->state.exit_code = EXIT_ERROR;
-        r->exits = true;
-        return ROLLOUT_TICK;
+    if (config_install_roll_back(&r->install, &err) != 0) {
+        *r->err = err;
+        rollout_abandon(&r->state, err.text, EXIT_ERROR);
+        return;
     }
     log_versions("%s failed, rolled back to %s: %s\n", &failed, &r->state.now,
                  cause->why);
     note_replaced(r);
     *r->err = (struct err){0}; /* if the program could not start, that is dealt with */
-    found.known = file_digest_of_folder(r->install.swap.folder, &found.digest) == 0;
-    return config_same_files(&found, &r->state.now) ? ROLLOUT_TICK : ROLLOUT_MODIFIED;
+}
+
+struct rollout_event actions_verify(struct reload *r, const char *path, struct err *why)
+{
+    const char *folder = r->install.swap.folder;
+    struct config_version found = {0};
+    char *shown;
+
+    found.known = file_digest_of_folder(folder, &found.digest) == 0;
+    if (config_same_files(&found, &r->state.now)) {
+        local_edits_reset(r->edits);
+        return (struct rollout_event){.kind = ROLLOUT_INTACT};
+    }
+    shown = path != NULL && *path != '\0' ? plain_text(slice_str(path), PATH_SHOWN)
+                                          : mem_strdup("a file");
+    if (!r->state.edited && path != NULL) {
+        fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
+                shown, folder);
+    }
+    err_set(why, ERR_CORRUPT, "%s was edited locally", shown);
+    free(shown);
+    return (struct rollout_event){.kind = ROLLOUT_MODIFIED, .why = why->text};
 }
 
 /* ---- actions ---- */
@@ -152,6 +184,18 @@ static struct rollout_event start(struct reload *r)
                : failure(ROLLOUT_UNSTARTABLE, r->err, r->child.exit_code);
 }
 
+/* A check that could not run says nothing about the candidate, so it halts no host. */
+static struct rollout_event start_check(struct reload *r, struct err *why)
+{
+    int rc = program_start_check(r, why);
+
+    if (rc != 0) {
+        return failure(rc == ERR_IO ? ROLLOUT_UNFIT : ROLLOUT_REFUSED, why, EXIT_HOST);
+    }
+    return (struct rollout_event){.kind = r->options->check != NULL ? ROLLOUT_TICK
+                                                                    : ROLLOUT_PASSED};
+}
+
 static void answer(struct reload *r, enum rollout_action action)
 {
     intake_answer(r->intake, action, &r->state.now, &r->state.good);
@@ -162,7 +206,10 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
 {
     switch (action) {
     case ROLLOUT_REVERT:
-        return (struct rollout_event){.kind = revert(r, cause)};
+        revert(r, cause);
+        break;
+    case ROLLOUT_VERIFY:
+        return actions_verify(r, NULL, why);
     case ROLLOUT_REMEMBER:
         failures_save(r->options, &r->state);
         break;
@@ -170,16 +217,12 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         if (r->state.stale && r->state.program == PROGRAM_DOWN) {
             log_configuration("Configuration", &r->state.now);
         }
-        relabel(r);
-        if (!r->state.trial && !r->state.broken) {
-            update_backup(r);
-        }
-        break;
+        return save(r, r->state.phase == PHASE_SETTLED);
     case ROLLOUT_SETTLE:
         config_install_settle(&r->install);
-        relabel(r);
-        update_backup(r);
-        break;
+        return save(r, true);
+    case ROLLOUT_SAVE:
+        return save(r, true);
     case ROLLOUT_FALL_BACK:
         log_fall_back(r, cause);
         break;
@@ -194,11 +237,7 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         answer(r, action);
         break;
     case ROLLOUT_CHECK:
-        if (program_start_check(r, why) != 0) {
-            return failure(ROLLOUT_REFUSED, why, EXIT_HOST);
-        }
-        return (struct rollout_event){.kind = r->options->check != NULL ? ROLLOUT_TICK
-                                                                        : ROLLOUT_PASSED};
+        return start_check(r, why);
     case ROLLOUT_INSTALL:
         return install(r, why) == 0 ? (struct rollout_event){.kind = ROLLOUT_INSTALLED}
                                     : failure(ROLLOUT_UNFIT, why, EXIT_ERROR);
@@ -239,7 +278,6 @@ void actions_run(struct reload *r, struct rollout_event event)
         event = perform(r, action, &cause, &why);
     } while (action != ROLLOUT_WAIT && !r->exits);
     if (rollout_status(&r->state, &status)) {
-        status.why = status.state == HOST_RUNS ? r->edit_warning : status.why;
         hosts_report_set(r->report, &status);
     }
 }

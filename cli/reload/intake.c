@@ -1,6 +1,9 @@
 /* Each round identifies the assigned configuration and offers it to the loop, which may
  * ask to have it staged and then to wait for a slot. If another release is running, its
- * templates are offered with the current key values in the same way. */
+ * templates are offered with the current key values in the same way.
+ *
+ * No failure ends here. It is either returned to the follower, which repeats the round,
+ * or passed to the loop as a refusal, which the state machine retries. */
 #include "cli/reload/intake.h"
 
 #include <pthread.h>
@@ -51,6 +54,7 @@ struct offer {
     struct config_version version;
     struct layers *layers; /* NULL: it is the running release */
     struct filter *filter; /* NULL: the files are not stored */
+    struct values_store store;
     bool staged;
     struct err unfit; /* code 0: its templates can be rendered */
 };
@@ -76,10 +80,34 @@ static enum rollout_action ask(struct intake *intake, enum rollout_event_kind ki
     return answer;
 }
 
-/* Can the same attempt succeed later? */
-static bool is_transient(int rc)
+/* Did the cluster or the disk fail, rather than the configuration? */
+static bool is_read_failure(int rc)
 {
-    return rc == ERR_NETWORK || rc == ERR_TIMEOUT || rc == ERR_CANCELED || rc == ERR_IO;
+    return rc == ERR_NETWORK || rc == ERR_TIMEOUT || rc == ERR_CANCELED || rc == ERR_IO ||
+           rc == ERR_STALE;
+}
+
+/* Classifies a compaction here, because the filter hides the errors of secret files. */
+static int read_value(void *owner, struct values_read *read, struct arena *arena,
+                      struct err *err)
+{
+    int rc = values_of_store(owner, read, arena, err);
+
+    return config_read_overtaken(rc, err) ? ERR_STALE : rc;
+}
+
+static void open_filter(struct intake *intake, struct offer *offer, int64_t rev)
+{
+    offer->store = (struct values_store){.client = kvd_inner(intake->client), .rev = rev};
+    offer->filter = filter_open(&intake->filter, offer->store.client, rev);
+    filter_read_from(offer->filter, read_value, &offer->store);
+}
+
+/* The offer cannot be rendered, so it must not pass for the installed version. */
+static void mark_unfit(struct offer *offer, const struct err *why)
+{
+    offer->unfit = *why;
+    snprintf(offer->version.content, sizeof(offer->version.content), "unfit");
 }
 
 /* Renders the templates to identify the content, and watches the keys they read. */
@@ -90,12 +118,14 @@ static int read_keys(struct intake *intake, struct offer *offer, struct key_watc
     int rc = stored_identify(intake->options->into, offer->filter, &offer->version,
                              &offer->unfit);
 
-    if (!is_transient(rc)) {
-        rc = key_watch_set(watch, offer->filter, offer->version.revision, &why);
-        offer->unfit = rc != 0 ? why : offer->unfit;
+    if (!is_read_failure(rc) &&
+        key_watch_set(watch, offer->filter, offer->version.revision, &why) != 0) {
+        rc = why.code;
+        mark_unfit(offer, &why);
     }
-    if (is_transient(rc)) {
+    if (is_read_failure(rc)) {
         *err = offer->unfit;
+        err->code = rc;
         return rc;
     }
     return 0;
@@ -165,7 +195,8 @@ static int present(struct intake *intake, struct offer *offer, struct err *err)
 
     if (answer == ROLLOUT_STAGE) {
         rc = stage(intake, offer, err);
-        if (rc != 0 && (offer->filter == NULL || is_transient(rc))) {
+        if (rc != 0 && offer->layers != NULL &&
+            (offer->filter == NULL || is_read_failure(rc))) {
             return rc;
         }
         answer = ask(intake, rc == 0 ? ROLLOUT_STAGED : ROLLOUT_UNFIT, version, err);
@@ -178,6 +209,9 @@ static int present(struct intake *intake, struct offer *offer, struct err *err)
     if (answer == ROLLOUT_QUEUE && (rc == 0 || rc == ERR_STALE)) {
         answer = ask(intake, rc == 0 ? ROLLOUT_ADMITTED : ROLLOUT_HALTED, version, err);
         rc = 0;
+    } else if (rc != 0 && rc != ERR_CANCELED && offer->layers == NULL) {
+        answer = ask(intake, ROLLOUT_UNFIT, version, err);
+        rc = 0;
     }
     if (answer == ROLLOUT_HALT) {
         rollout_slot_halt_others(intake->slot, cause);
@@ -187,36 +221,64 @@ static int present(struct intake *intake, struct offer *offer, struct err *err)
     return rc;
 }
 
-static struct filter *open_filter(struct intake *intake, int64_t rev)
+static struct config_version running_version(struct intake *intake)
 {
-    return filter_open(&intake->filter, kvd_inner(intake->client), rev);
-}
-
-/* Offers the running release with the key values at rev, unless it is `covered`. */
-static void refresh_running(struct intake *intake, int64_t rev, const char *covered)
-{
-    struct offer offer = {0};
-    struct err err = {0};
-    int rc;
+    struct config_version now;
 
     pthread_mutex_lock(&intake->mutex);
-    offer.version = intake->now;
+    now = intake->now;
     pthread_mutex_unlock(&intake->mutex);
-    if (!intake->filter.render || strcmp(offer.version.stored, covered) == 0 ||
-        !stored_exists(intake->options->into, &offer.version)) {
+    return now;
+}
+
+/* Offers the stored files of the running release with the key values at rev. */
+static void offer_stored(struct intake *intake, struct offer *offer, int64_t rev)
+{
+    struct err err = {0};
+
+    offer->version.revision = rev;
+    offer->version.known = false;
+    open_filter(intake, offer, rev);
+    if (read_keys(intake, offer, &intake->running_keys, &err) != 0) {
+        mark_unfit(offer, &err);
+    }
+    if (present(intake, offer, &err) != 0) {
+        config_follow_again(intake->follow); /* the wait for a slot was interrupted */
+    }
+    filter_close(offer->filter);
+}
+
+/* Updates the templates of the running release, unless its files are those `covered`. */
+static void refresh_running(struct intake *intake, int64_t rev, const char *covered)
+{
+    struct offer offer = {.version = running_version(intake)};
+
+    if (intake->filter.render && strcmp(offer.version.stored, covered) != 0 &&
+        stored_exists(intake->options->into, &offer.version)) {
+        offer_stored(intake, &offer, rev);
+    } else {
         key_watch_close(&intake->running_keys);
+    }
+}
+
+/* The running release is damaged in the cluster, which is no failure of this host as long
+ * as it can show that its own copy is current. */
+static void offer_local_copy(struct intake *intake, int64_t rev, const struct err *damage)
+{
+    struct offer offer = {.version = running_version(intake)};
+    char digest[RELEASE_SUM_TEXT];
+
+    if (intake->stores && stored_exists(intake->options->into, &offer.version)) {
+        offer_stored(intake, &offer, rev);
         return;
     }
-    offer.version.revision = rev;
-    offer.version.known = false;
-    offer.filter = open_filter(intake, rev);
-    rc = read_keys(intake, &offer, &intake->running_keys, &err);
-    rc = rc == 0 ? present(intake, &offer, &err) : rc;
-    filter_close(offer.filter);
-    if (rc == ERR_IO) {
-        fprintf(stderr, "The templates were not updated: %s\n", err.text);
-    } else if (rc != 0) {
-        config_follow_again(intake->follow);
+    file_digest_text(&offer.version.digest, digest);
+    offer.version.known = strcmp(digest, offer.version.content) == 0;
+    if (intake->filter.render) {
+        mark_unfit(&offer, damage);
+    }
+    if (ask(intake, ROLLOUT_REFRESHED, &offer.version, NULL) == ROLLOUT_STAGE) {
+        ask(intake, ROLLOUT_UNFIT, &offer.version, damage);
     }
 }
 
@@ -271,7 +333,7 @@ static int on_take(void *owner, struct layers *layers, struct err *err)
         rc = identify_plain(intake, &offer, err);
         return rc == 0 ? present(intake, &offer, err) : rc;
     }
-    offer.filter = open_filter(intake, layers->rev);
+    open_filter(intake, &offer, layers->rev);
     rc = store_files(intake, &offer, switched, err);
     if (rc == 0 && !switched && intake->follows_releases) {
         refresh_running(intake, layers->rev, offer.version.stored);
@@ -289,12 +351,21 @@ static int on_take(void *owner, struct layers *layers, struct err *err)
 static void on_fail(void *owner, const struct config_version *wanted,
                     const struct err *why)
 {
-    bool unreachable = why->code == ERR_NETWORK || why->code == ERR_TIMEOUT;
+    struct intake *intake = owner;
+    struct config_version now = running_version(intake);
 
-    ask(owner, unreachable ? ROLLOUT_UNREACHABLE : ROLLOUT_UNREADABLE, wanted, why);
-    if (!unreachable && wanted->revision > 0) {
-        begin_round(owner);
-        refresh_running(owner, wanted->revision, "");
+    if (why->code == ERR_NETWORK || why->code == ERR_TIMEOUT) {
+        ask(intake, ROLLOUT_UNREACHABLE, wanted, why);
+    } else if (config_is_damaged(wanted, &now, why->code)) {
+        ask(intake, ROLLOUT_DAMAGED, wanted, why);
+        begin_round(intake);
+        offer_local_copy(intake, wanted->revision, why);
+    } else {
+        ask(intake, ROLLOUT_UNREADABLE, wanted, why);
+        if (wanted->revision > 0 && !config_same_layers(wanted, &now)) {
+            begin_round(intake);
+            refresh_running(intake, wanted->revision, "");
+        }
     }
 }
 
@@ -315,13 +386,13 @@ static void on_key(void *owner)
     struct intake *intake = owner;
 
     pthread_mutex_lock(&intake->mutex);
-    if (!intake->closing) { /* else the follow may be gone */
+    if (!intake->closing) { /* intake_close frees the follower */
         config_follow_again(intake->follow);
     }
     pthread_mutex_unlock(&intake->mutex);
 }
 
-static void on_say(void *owner, const char *text)
+static void on_message(void *owner, const char *text)
 {
     (void)owner;
     fprintf(stderr, "%s\n", text);
@@ -364,10 +435,11 @@ int intake_restore(struct intake *intake, const struct config_install *backup,
                    struct config_install *install, struct err *err)
 {
     const char *into = intake->options->into;
-    struct offer offer = {.version = backup->now, .filter = open_filter(intake, 0)};
+    struct offer offer = {.version = backup->now};
     json_t *values = saved_values_load(backup->swap.folder);
     int rc = stored_add_backup(into, backup->swap.folder, &offer.version, err);
 
+    open_filter(intake, &offer, 0);
     if (values != NULL) {
         filter_read_from(offer.filter, saved_values_find, values);
     }
@@ -384,7 +456,7 @@ int intake_start(struct intake *intake, struct hosts_report *report,
                  struct kvd_error *err)
 {
     static const struct config_events events = {
-        .take = on_take, .fail = on_fail, .changed = on_change, .say = on_say};
+        .take = on_take, .fail = on_fail, .changed = on_change, .say = on_message};
     const struct reload_options *options = intake->options;
     struct config_follow_options follow = {
         .client = intake->client,

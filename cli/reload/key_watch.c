@@ -28,11 +28,8 @@ int key_watch_set(struct key_watch *watch, const struct filter *filter, int64_t 
     size_t n;
     const struct values_read *reads = filter_reads(filter, &n);
 
-    if (n > KEY_WATCH_MAX) {
-        return err_set(err, ERR_TOO_BIG,
-                       "templates read %zu keys and prefixes, but the limit is %d; "
-                       "{{each /PREFIX/}} counts as one",
-                       n, KEY_WATCH_MAX);
+    if (filter_check_reads(filter, err) != 0) {
+        return ERR_TOO_BIG;
     }
     release_sum_begin(&sum);
     for (size_t i = 0; i < n; i++) {
@@ -50,7 +47,8 @@ int key_watch_set(struct key_watch *watch, const struct filter *filter, int64_t 
 
         if (kvd_watch_open(watch->client, keys, &options, &watch->watches[watch->n],
                            &error) != 0) {
-            return err_set(err, ERR_NETWORK, "%s", error.text);
+            return err_set(err, error.code == KVD_REFUSED ? ERR_REFUSED : ERR_NETWORK,
+                           "%s", error.text);
         }
     }
     memcpy(watch->sum, text, sizeof(text));

@@ -8,19 +8,18 @@
 #include "cli/filter/filter.h"
 #include "cli/lib/kvd.h"
 
-#define KEY_WATCH_MAX 256 /* keys and prefixes in the templates of a configuration */
-
 struct key_watch {
     struct kvd_client *client;
     void (*changed)(void *owner); /* called on a thread of the library */
     void *owner;
     char sum[RELEASE_SUM_TEXT]; /* private from here on: identifies what is watched */
-    struct kvd_watch *watches[KEY_WATCH_MAX];
+    struct kvd_watch *watches[FILTER_READS_MAX];
     size_t n;
     atomic_bool ended;
 };
 
-/* Watches what the filter has read at rev. Returns ERR_TOO_BIG or ERR_NETWORK. */
+/* Watches what the filter has read at rev. Returns ERR_TOO_BIG, ERR_REFUSED or
+ * ERR_NETWORK. */
 int key_watch_set(struct key_watch *watch, const struct filter *filter, int64_t rev,
                   struct err *err);
 

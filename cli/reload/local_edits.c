@@ -17,8 +17,9 @@ struct local_edits {
     int64_t every_ms;
     int fd;
     pthread_t thread;
-    struct tree baseline; /* thread only, like the next field */
+    struct tree baseline; /* thread only, like the next fields */
     bool known;
+    bool reported; /* nothing is compared until the next reset */
 
     pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
@@ -38,7 +39,7 @@ static const char *find_difference(const struct tree *baseline, const struct tre
         if (order != 0) { /* a deleted or a new file */
             return order < 0 ? a->path : b->path;
         }
-        if (a->size != b->size || a->changed_ns != b->changed_ns) {
+        if (a->size != b->size || a->changed_ns != b->changed_ns || a->mode != b->mode) {
             return a->path;
         }
     }
@@ -55,13 +56,10 @@ static void drop_baseline(struct local_edits *edits)
 
 static void compare(struct local_edits *edits)
 {
-    const char *path;
     struct tree now;
+    bool listed = edits->known && tree_open(&now, edits->folder, 0, NULL) == 0;
+    const char *path = listed ? find_difference(&edits->baseline, &now) : "";
 
-    if (!edits->known || tree_open(&now, edits->folder, 0, NULL) != 0) {
-        return;
-    }
-    path = find_difference(&edits->baseline, &now);
     if (path != NULL) {
         uint64_t one = 1;
         ssize_t n;
@@ -74,9 +72,11 @@ static void compare(struct local_edits *edits)
             (void)n; /* fails only if the counter is already set */
         }
         pthread_mutex_unlock(&edits->mutex);
-        drop_baseline(edits); /* report only once */
+        edits->reported = true;
     }
-    tree_close(&now);
+    if (listed) {
+        tree_close(&now);
+    }
 }
 
 /* Waits for the next poll, a replacement or the close. The caller holds the mutex. */
@@ -108,7 +108,8 @@ static void *run(void *owner)
         if (replaced) {
             drop_baseline(edits);
             edits->known = tree_open(&edits->baseline, edits->folder, 0, NULL) == 0;
-        } else {
+            edits->reported = false;
+        } else if (!edits->reported) {
             compare(edits);
         }
         pthread_mutex_lock(&edits->mutex);
@@ -170,6 +171,7 @@ struct local_edits *local_edits_open(const char *folder, int64_t every_ms)
     edits = mem_zero(sizeof(*edits));
     edits->folder = folder;
     edits->every_ms = every_ms;
+    edits->reported = true;
     edits->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     pthread_mutex_init(&edits->mutex, NULL);
     pthread_condattr_init(&attributes);

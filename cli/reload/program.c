@@ -49,6 +49,7 @@ int program_start(struct reload *r, struct err *err)
     struct child_spec spec = {.argv = r->command,
                               .mask = &r->signals.old,
                               .stdin_fd = -1,
+                              .default_signal = r->options->signal,
                               .group = true,
                               .job = true,
                               .no_login = true};

@@ -12,14 +12,12 @@
 
 #include "base/mem.h"
 #include "cli/lib/socket.h"
-#include "cli/print/quote.h"
 #include "cli/reload/failures.h"
 #include "cli/reload/reload_parts.h"
 #include "cli/reload/stored.h"
 #include "cli/run/reaper.h"
 
 #define EDIT_POLL_MS 60000
-#define PATH_SHOWN   200
 
 /* ---- events ---- */
 
@@ -80,19 +78,37 @@ static void poll_check(struct reload *r)
     }
 }
 
+/* A switch replaces local edits, even if it changes no file and they are too recent to
+ * have been noticed. */
+static void verify_before_switch(struct reload *r, const struct config_version *found)
+{
+    const struct config_version *now = &r->state.now;
+    struct err why;
+
+    if (r->state.rules.files && now->verified &&
+        strcmp(found->switches, now->switches) != 0 &&
+        strcmp(found->switches, r->state.wanted.version.switches) != 0) {
+        actions_run(r, actions_verify(r, NULL, &why));
+    }
+}
+
 static void poll_intake(struct reload *r)
 {
     struct rollout_event event;
     struct err why = {0};
-    bool started = r->state.started;
+    bool started = r->state.phase != PHASE_IDLE;
     bool unreadable;
 
     if (!intake_take(r->intake, &event, &why)) {
         return;
     }
-    unreadable = event.kind == ROLLOUT_UNREADABLE || event.kind == ROLLOUT_UNREACHABLE;
+    if (event.kind == ROLLOUT_FOUND) {
+        verify_before_switch(r, event.version);
+    }
+    unreadable = event.kind == ROLLOUT_UNREADABLE || event.kind == ROLLOUT_DAMAGED ||
+                 event.kind == ROLLOUT_UNREACHABLE;
     actions_run(r, event);
-    if (unreadable && !r->state.started) {
+    if (unreadable && r->state.phase == PHASE_IDLE) {
         *r->err = why;
     } else if (unreadable) {
         if (started && strcmp(why.text, r->read_error.text) != 0) {
@@ -112,15 +128,11 @@ static void poll_intake(struct reload *r)
 static void report_edit(struct reload *r)
 {
     char *path = local_edits_take(r->edits);
-    char *shown = path != NULL ? plain_text(slice_str(path), PATH_SHOWN) : NULL;
+    struct err why;
 
-    if (shown != NULL) {
-        fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
-                shown, r->install.swap.folder);
-        snprintf(r->edit_warning, sizeof(r->edit_warning), "%s was edited locally",
-                 shown);
+    if (path != NULL) {
+        actions_run(r, actions_verify(r, path, &why));
     }
-    free(shown);
     free(path);
 }
 
@@ -248,7 +260,8 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
 enum exit_code reload_run(struct session *session, const struct reload_options *options,
                           struct err *err)
 {
-    struct reload r = {.options = options, .command = session->child, .err = err};
+    struct reload_options resolved = *options;
+    struct reload r = {.options = &resolved, .command = session->child, .err = err};
     enum exit_code code;
     int rc = reaper_start(err);
 
@@ -258,6 +271,8 @@ enum exit_code reload_run(struct session *session, const struct reload_options *
                                           options->n_prefixes, options->yes, err)
              : rc;
     rc = rc == 0 ? signals_open(&r.signals, err) : rc;
+    resolved.into = r.install.swap.folder; /* the target of a symbolic link */
+    resolved.backup = r.backup.swap.folder;
     code = rc == 0 ? run_connected(session, &r) : exit_code_of(rc);
     if (rc == 0) {
         signals_close(&r.signals);

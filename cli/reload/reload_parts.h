@@ -24,7 +24,6 @@ struct reload {
     struct intake *intake;
     struct hosts_report *report;
     struct local_edits *edits;
-    char edit_warning[ERR_TEXT_MAX]; /* about a local edit, for the report */
     struct child child;
     struct watchdog watchdog; /* stops the program's job if kvctl is killed */
     struct check check;
@@ -35,6 +34,10 @@ struct reload {
 
 /* Passes an event to the state machine, performs the actions, and updates the report. */
 void actions_run(struct reload *r, struct rollout_event event);
+
+/* Compares the directory with the installed version. path is the file that seems to have
+ * been edited, or NULL. The text of the event is stored in why. */
+struct rollout_event actions_verify(struct reload *r, const char *path, struct err *why);
 
 /* On failure, r->child.exit_code is what a shell would return. */
 int program_start(struct reload *r, struct err *err);

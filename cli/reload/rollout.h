@@ -3,10 +3,16 @@
  * that it returns, and repeats with the action's result (or ROLLOUT_TICK) until the
  * action is ROLLOUT_WAIT.
  *
- * Invariants (tests/unit/cli/reload/test_rollout.c):
+ * After every event, the wanted version is compared with the installed one. Whatever
+ * differs is retried with backoff, and rollout_status reports that comparison.
+ *
+ * Invariants (test_rollout.c and test_model.c in tests/unit/cli/reload):
+ * - A report without a reason means that the files equal the wanted rendering, or did so
+ *   less than ROLLOUT_LAG_MS ago.
  * - The program starts only after all processes of its previous instance have exited.
  * - The last known good configuration is kept until its successor has settled.
- * - A configuration that failed is not tried again until its inputs change.
+ * - A configuration that the program failed with is not tried again until its inputs
+ *   change, unless the program failed with the previous one too.
  * - The running release receives template updates while another one is rejected.
  * - Key changes cannot postpone settling indefinitely.
  * - rollout_status describes what runs. */
@@ -14,6 +20,10 @@
 #define KVD_CLI_RELOAD_ROLLOUT_H
 
 #include "cli/files/hosts_report.h"
+
+#define ROLLOUT_LAG_MS       2000 /* a shorter difference is not worth two reports */
+#define ROLLOUT_RETRY_MS     4000 /* doubles with each attempt */
+#define ROLLOUT_RETRY_MAX_MS 256000
 
 struct rollout_rules {
     bool each;    /* the program runs to completion for each configuration */
@@ -29,6 +39,7 @@ enum rollout_event_kind {
     ROLLOUT_FOUND,       /* version is assigned to this host */
     ROLLOUT_REFRESHED,   /* version is the running release with current key values */
     ROLLOUT_UNREADABLE,  /* the assigned version, as far as known, cannot be read */
+    ROLLOUT_DAMAGED,     /* it is the running release, whose local copy is offered next */
     ROLLOUT_UNREACHABLE, /* the cluster does not respond */
     ROLLOUT_STAGED,      /* the candidate is in the staging directory, with its digest */
     ROLLOUT_UNFIT,       /* the candidate cannot be rendered or installed on this host */
@@ -37,7 +48,9 @@ enum rollout_event_kind {
     ROLLOUT_ADMITTED,    /* this host has a slot */
     ROLLOUT_HALTED,      /* the candidate failed on another host */
     ROLLOUT_INSTALLED,   /* the candidate has replaced the directory */
-    ROLLOUT_MODIFIED,    /* the directory that was restored has local edits */
+    ROLLOUT_MODIFIED,    /* the directory differs from `now` */
+    ROLLOUT_INTACT,      /* the directory equals `now` */
+    ROLLOUT_UNSAVED,     /* the directory's note or the backup could not be written */
     ROLLOUT_DRAINING,    /* the program has exited, but other processes of its job run */
     ROLLOUT_ENDED,       /* all processes of the job have exited */
     ROLLOUT_UNSTARTABLE, /* the program cannot be executed */
@@ -55,14 +68,16 @@ struct rollout_event {
 /* Actions that are due at the same time are returned in this order. */
 enum rollout_action {
     ROLLOUT_WAIT,
-    ROLLOUT_REVERT, /* restore the last known good directory; result: MODIFIED if it is */
+    ROLLOUT_REVERT,    /* restore the last known good directory */
     ROLLOUT_REMEMBER,  /* save the failed verdicts for the next start of kvctl */
-    ROLLOUT_ADOPT,     /* the installed files are now known as `now` */
-    ROLLOUT_SETTLE,    /* discard the previous directory and update the backup */
+    ROLLOUT_ADOPT,     /* the installed files are now known as `now`; may be UNSAVED */
+    ROLLOUT_SETTLE,    /* discard the previous directory, then as SAVE */
+    ROLLOUT_SAVE,      /* write the directory's note and the backup; may be UNSAVED */
     ROLLOUT_FALL_BACK, /* log that the program starts with a local copy */
     ROLLOUT_REJECT,    /* log the verdict on the candidate */
     ROLLOUT_HALT,      /* discard the candidate, and tell other hosts not to try it */
     ROLLOUT_FINISH,    /* the candidate is dealt with: release its slot and read on */
+    ROLLOUT_VERIFY,    /* immediate result: MODIFIED or INTACT */
     ROLLOUT_REREAD,    /* read again even if nothing has changed */
     ROLLOUT_STAGE,     /* result: STAGED, UNFIT, UNREADABLE or UNREACHABLE */
     ROLLOUT_CHECK,     /* result: PASSED or REFUSED */
@@ -73,6 +88,42 @@ enum rollout_action {
     ROLLOUT_SIGNAL,    /* send --signal to the program */
     ROLLOUT_START,     /* immediate result: UNSTARTABLE on failure */
     ROLLOUT_EXIT,      /* exit with exit_code */
+};
+
+/* The state of the installed configuration.
+ *
+ *   From              Event                                            To
+ *   any               a candidate is installed                         TRIAL
+ *   IDLE              the local copy is current, or the only choice    TRIAL
+ *   TRIAL             the program fails, and `good` exists             FALLBACK
+ *   TRIAL, FALLBACK   the program stays up, or --each succeeds         SETTLED
+ *   TRIAL, FALLBACK   the program fails without a way back             BROKEN
+ *   SETTLED           the program exits                                BROKEN
+ *   BROKEN            a new switch to the same files                   TRIAL
+ *   BROKEN            a retry is due (without --each, kvctl exits)     RECOVERY
+ *   RECOVERY          the command succeeds                             SETTLED
+ *   RECOVERY          the command fails                                BROKEN */
+enum rollout_phase {
+    PHASE_IDLE, /* there is no configuration for the program yet */
+    PHASE_TRIAL,
+    PHASE_FALLBACK, /* the trial of a configuration that was restored */
+    PHASE_SETTLED,
+    PHASE_BROKEN,
+    PHASE_RECOVERY,
+};
+
+/* Whether `wanted` is up to date. The follower repeats failed reads on its own.
+ *
+ *   From              Event                                            To
+ *   any               the assigned version is found                    OK
+ *   FAILED            the same switch is found, but not yet staged     FAILED
+ *   any               UNREADABLE                                       FAILED
+ *   OK                UNREACHABLE                                      UNREACHABLE */
+enum rollout_reading {
+    READING_NONE, /* the cluster has not responded since the start */
+    READING_OK,
+    READING_UNREACHABLE,
+    READING_FAILED,
 };
 
 /*   DOWN -> RUNS -> STOPPING -> DOWN   kvctl stops the job for a restart
@@ -114,22 +165,30 @@ struct rollout {
 
     struct rollout_verdict wanted;     /* on the version assigned to this host */
     struct rollout_verdict other;      /* on the last rejected version that is not */
-    struct rollout_verdict unreadable; /* takes precedence over `wanted` in the report */
-    bool heard;                        /* the cluster has responded since the start */
+    struct rollout_verdict unreadable; /* reported with READING_FAILED */
+    enum rollout_reading reading;
+    bool damaged; /* the local copy of the running release stands in for the cluster's */
+
+    bool edited;             /* the directory differs from `now` */
+    char edit[ERR_TEXT_MAX]; /* how */
+    bool unsaved;            /* its note or the backup is out of date */
+    bool recheck;            /* the refusal in `wanted` is due for another attempt */
+    int64_t behind_ms; /* since then `now` may differ from `wanted`; 0: it does not */
+    int64_t retry_ms;  /* of the next attempt; 0: none is needed */
+    int64_t pause_ms;  /* before the last attempt; 0: there was none */
+    int64_t step_ms;   /* of the last step */
 
     enum rollout_candidate candidate;
     struct config_version next; /* the candidate */
     bool refresh;               /* it came from ROLLOUT_REFRESHED */
     bool deferred;              /* one was dropped until the end of the trial */
+    bool yields;                /* a refresh was the last to have its turn */
     bool retry;                 /* its release was rejected with other key values */
 
+    enum rollout_phase phase;
     enum rollout_program program;
-    bool started;           /* there is a configuration for the program */
     bool stale;             /* the program has not seen `now` yet */
-    bool trial;             /* `now` has not settled */
-    bool reverted;          /* `now` was restored after a failure */
-    bool broken;            /* the program failed and nothing can be restored */
-    char why[ERR_TEXT_MAX]; /* how it failed */
+    char why[ERR_TEXT_MAX]; /* how the program failed, with BROKEN and RECOVERY */
     int64_t settles_ms;     /* end of the trial, once the program has seen `now` */
     int64_t hold_ms;        /* from then on, key changes wait for the end of the trial */
     int64_t kill_ms;        /* 0: the job has not been stopped */
@@ -140,6 +199,9 @@ struct rollout {
 };
 
 enum rollout_action rollout_step(struct rollout *r, const struct rollout_event *event);
+
+/* Call if ROLLOUT_REVERT has failed. The next action is to exit with this code. */
+void rollout_abandon(struct rollout *r, const char *why, int code);
 
 /* When ROLLOUT_TICK is next needed; 0: never. */
 int64_t rollout_deadline_ms(const struct rollout *r);

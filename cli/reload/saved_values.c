@@ -4,6 +4,7 @@
 #include "cli/reload/saved_values.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
@@ -91,8 +92,13 @@ int saved_values_copy(const char *path, const char *folder, struct err *err)
 {
     json_t *all = json_load_file(path, JSON_ALLOW_NUL, NULL);
     char *to = mem_printf("%s/" SAVED_VALUES, folder);
-    int rc = all != NULL ? write_all(to, all, err) : 0;
+    int rc = 0;
 
+    if (all != NULL) {
+        rc = write_all(to, all, err);
+    } else if (access(path, F_OK) == 0) {
+        rc = err_set(err, ERR_IO, "%s cannot be read", path);
+    }
     free(to);
     json_decref(all);
     return rc;

@@ -147,6 +147,43 @@ bool stored_exists(const char *into, const struct config_version *version)
 
 /* ---- using ---- */
 
+/* Deletes an entry that was modified, so that it is downloaded again. */
+static int verify_entry(const char *into, const struct config_version *version,
+                        struct err *err)
+{
+    struct path entry = path_of(into, version->stored);
+    char found[RELEASE_SUM_TEXT] = "";
+    struct file_digest digest;
+    int rc = file_digest_of_folder(entry.text, &digest);
+
+    if (rc == ERR_IO) {
+        return err_set(err, ERR_IO, "%s cannot be read", entry.text);
+    }
+    if (rc == 0) {
+        file_digest_text(&digest, found);
+    }
+    if (strcmp(found, version->stored) != 0) {
+        folder_remove(entry.text);
+        return err_set(err, ERR_IO, "the files in %s were modified or deleted",
+                       entry.text);
+    }
+    return 0;
+}
+
+static int open_verified(const char *into, const struct config_version *version,
+                         struct layers *layers, struct err *err)
+{
+    struct path entry = path_of(into, version->stored);
+
+    *layers = (struct layers){0};
+    if (verify_entry(into, version, err) != 0 ||
+        layers_open_folder(layers, entry.text, err) != 0) {
+        err->code = ERR_IO;
+        return ERR_IO;
+    }
+    return 0;
+}
+
 struct identifying {
     struct filter *filter;
     struct layers templates;
@@ -171,7 +208,7 @@ int stored_identify(const char *into, struct filter *filter,
     struct path path = path_of(into, version->stored);
     const struct values_read *reads;
     size_t n;
-    int rc = layers_open_folder(&id.templates, path.text, err);
+    int rc = open_verified(into, version, &id.templates, err);
 
     release_sum_begin(&id.sum);
     release_sum_add(&id.sum, slice_str("stored"), slice_str(version->stored));
@@ -186,22 +223,6 @@ int stored_identify(const char *into, struct filter *filter,
     return rc == 0 && n > 0 && access(path.text, F_OK) != 0
                ? saved_values_write(path.text, reads, n, err)
                : rc;
-}
-
-static int open_verified(const char *into, const struct config_version *version,
-                         struct layers *layers, struct err *err)
-{
-    struct path entry = path_of(into, version->stored);
-    char found[RELEASE_SUM_TEXT];
-
-    *layers = (struct layers){0};
-    if (hash_folder(entry.text, found, NULL) != 0 ||
-        strcmp(found, version->stored) != 0) {
-        folder_remove(entry.text);
-        return err_set(err, ERR_IO, "the files in %s were modified or deleted",
-                       entry.text);
-    }
-    return layers_open_folder(layers, entry.text, err);
 }
 
 int stored_render(const char *into, struct filter *filter,

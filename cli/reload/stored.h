@@ -26,7 +26,8 @@ int stored_verify_backup(const struct config_install *backup, struct err *err);
 bool stored_exists(const char *into, const struct config_version *version);
 
 /* Sets version->content from the stored files and the output of their templates, and
- * saves the values. Fails as filter_apply does; the error is then part of the content. */
+ * saves the values. Fails as filter_apply does, and the error is then part of the
+ * content; or as stored_render does. */
 int stored_identify(const char *into, struct filter *filter,
                     struct config_version *version, struct err *err);
 

@@ -161,6 +161,20 @@ static char **merge_environment(const char *const *extra, char *jobs, char *adde
     return merged;
 }
 
+/* Ignored signals stay ignored, except those that kvctl sends. An ignored SIGPIPE
+ * protects against the loss of the log; a command whose messages kvctl takes needs no
+ * protection, and its pipelines rely on the signal. */
+static void restore_signals(const struct child_spec *spec)
+{
+    signal(SIGTERM, SIG_DFL);
+    if (spec->default_signal != 0) {
+        signal(spec->default_signal, SIG_DFL);
+    }
+    if (spec->stderr_fd > 0) {
+        signal(SIGPIPE, SIG_DFL);
+    }
+}
+
 /* In the new process, which never returns from here. */
 static _Noreturn void become(const struct child_spec *spec, char *const *environment,
                              pid_t parent, bool foreground, int go, int failed)
@@ -168,6 +182,7 @@ static _Noreturn void become(const struct child_spec *spec, char *const *environ
     char word;
     int why;
 
+    restore_signals(spec);
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (spec->group) {
         setpgid(0, 0);

@@ -32,6 +32,7 @@ struct child_spec {
     int stdin_fd;           /* -1: ours */
     int stdout_fd;          /* 0: ours */
     int stderr_fd;          /* 0: ours */
+    int default_signal;     /* not ignored, even if kvctl ignores it; 0: none */
     bool group;
     bool job;      /* requires group */
     bool no_login; /* without KVCTL_USER, KVCTL_PASSWORD and those of etcdctl */

@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "base/process.h"
 #include "cli/run/child.h"
 
 int editor_write(const char *path, struct slice content, struct err *err)
@@ -35,7 +36,7 @@ int editor_run(const char *path, struct err *err)
     struct child child;
     int rc;
 
-    sigaction(SIGINT, &action, &before);
+    sigaction(SIGINT, process_ignores(SIGINT) ? NULL : &action, &before);
     rc = child_start(&child, &spec, err);
     if (rc == 0) {
         child_wait(&child);

@@ -18,6 +18,7 @@
 #include "api/status.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
@@ -554,7 +555,7 @@ int held_lock_release(struct held_lock *tenure, struct signals *signals, int64_t
     }
     rc = tenure->rc;
     if (rc == KVD_LOST || (rc != 0 && client_is_displaced(kvd_inner(tenure->client)))) {
-        rc = err_set(err, ERR_EXISTS, "%s", tenure->error.text);
+        rc = err_set(err, ERR_LOCK_LOST, "%s", tenure->error.text);
     } else if (rc != 0) {
         rc = err_set(err, ERR_NETWORK, "%s", tenure->error.text);
     }

@@ -54,7 +54,7 @@ void held_lock_why(struct held_lock *tenure, struct err *err);
 /* Readable once it is lost. */
 int held_lock_lost_fd(const struct held_lock *tenure);
 
-/* Gives it back, ends the lease, and frees. ERR_EXISTS: it was not held any more.
+/* Gives it back, ends the lease, and frees. ERR_LOCK_LOST: it was not held any more.
  * ERR_TIMEOUT: not done after limit_ms, or when a signal asked us to end; the process
  * must end, too. Other failures: it ends with its lease. */
 int held_lock_release(struct held_lock *tenure, struct signals *signals, int64_t limit_ms,

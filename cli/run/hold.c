@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/inherit.h"
 #include "cli/run/child.h"
 #include "cli/run/outer_locks.h"
@@ -31,8 +32,8 @@ struct holding {
     struct child child;
     struct watchdog guard;
     int64_t grace_ms;
-    bool stopping;    /* it is lost: the command was told to end */
-    bool told_to_end; /* by a signal to us */
+    bool stopping; /* it is lost: the command was told to end */
+    int ended_by;  /* the signal that asked kvctl to exit; 0: none */
     bool ended;
     int64_t notice_at_ms; /* 0: the command runs; INT64_MAX: the notice was printed */
 };
@@ -102,7 +103,7 @@ static struct watchdog_times times_of(const struct holding *h, int64_t left_ms)
 
     return (struct watchdog_times){.term_at_ms = kill_at_ms - h->grace_ms,
                                    .kill_at_ms = kill_at_ms,
-                                   .told_to_end = h->told_to_end};
+                                   .told_to_end = h->ended_by != 0};
 }
 
 /* Ctrl-Z. What is held ends with its lease, and the guard stops the command before. */
@@ -139,7 +140,7 @@ static void hear_signals(struct holding *h)
     while ((number = signals_next(h->signals)) != 0) {
         if (number != SIGCHLD) {
             child_pass_on(&h->child, number);
-            h->told_to_end = h->told_to_end || signals_ends(number);
+            h->ended_by = signals_ends(number) ? number : h->ended_by;
         }
     }
     switch (child_check(&h->child)) {
@@ -237,32 +238,52 @@ static enum exit_code tell_lost(struct held_lock *tenure, const char *then,
                         then, why.text);
 }
 
+static enum exit_code run_job(struct holding *h, const char *const *argv,
+                              const char *const *environment, struct err *err)
+{
+    struct child_spec spec = {.argv = argv,
+                              .env = environment,
+                              .mask = &h->signals->old,
+                              .stdin_fd = -1,
+                              .group = true,
+                              .job = true};
+    enum exit_code code = start_child(h, &spec, err);
+
+    if (code == EXIT_LOST) {
+        return tell_lost(h->tenure, " before the command could start", err);
+    }
+    if (code != EXIT_OK) {
+        return code;
+    }
+    watch_child(h, err);
+    h->stopping = h->stopping || watchdog_fired(&h->guard);
+    watchdog_end(&h->guard, h->stopping);
+    if (h->stopping) {
+        return tell_lost(h->tenure, ", so the command was stopped", err);
+    }
+    return (enum exit_code)h->child.exit_code;
+}
+
 enum exit_code hold_run(struct held_lock *tenure, struct signals *signals,
                         const char *const *argv, const char *const *environment,
                         int64_t grace_ms, struct err *err)
 {
     struct holding h = {.tenure = tenure, .signals = signals, .grace_ms = grace_ms};
-    struct child_spec spec = {.argv = argv,
-                              .env = environment,
-                              .mask = &signals->old,
-                              .stdin_fd = -1,
-                              .group = true,
-                              .job = true};
-    enum exit_code code = start_child(&h, &spec, err);
 
-    if (code == EXIT_LOST) {
-        return tell_lost(tenure, " before the command could start", err);
-    }
-    if (code != EXIT_OK) {
-        return code;
-    }
-    watch_child(&h, err);
-    h.stopping = h.stopping || watchdog_fired(&h.guard);
-    watchdog_end(&h.guard, h.stopping);
-    if (h.stopping) {
-        return tell_lost(tenure, ", so the command was stopped", err);
-    }
-    return (enum exit_code)h.child.exit_code;
+    return run_job(&h, argv, environment, err);
+}
+
+enum exit_code hold_run_step(struct held_lock *tenure, struct signals *signals,
+                             const char *const *argv, int *interrupted_by,
+                             struct err *err)
+{
+    struct holding h = {.tenure = tenure,
+                        .signals = signals,
+                        .grace_ms = hold_grace_ms(held_lock_ttl_ms(tenure))};
+    enum exit_code code = run_job(&h, argv, NULL, err);
+
+    *interrupted_by = h.ended_by;
+    return code;
 }
 
 /* ---- no command ---- */
@@ -305,7 +326,7 @@ enum exit_code hold_end(struct held_lock *tenure, struct signals *signals,
     if (lost) {
         return code; /* there may be nothing to give back, or nobody to hear it */
     }
-    if (rc == ERR_EXISTS) {
+    if (rc == ERR_LOCK_LOST) {
         return command_fail(err, EXIT_LOST,
                             "\"%s\" was not held any more when the command exited: %s",
                             name, why.text);

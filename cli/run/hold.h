@@ -27,6 +27,12 @@ enum exit_code hold_run(struct held_lock *tenure, struct signals *signals,
                         const char *const *argv, const char *const *environment,
                         int64_t grace_ms, struct err *err);
 
+/* Like hold_run, for one of several commands. Sets *interrupted_by to the signal that
+ * asked kvctl to exit meanwhile, or 0, because the command may succeed despite it. */
+enum exit_code hold_run_step(struct held_lock *tenure, struct signals *signals,
+                             const char *const *argv, int *interrupted_by,
+                             struct err *err);
+
 /* Waits for a signal that asks us to end: EXIT_OK; or EXIT_LOST with a sentence. */
 enum exit_code hold_wait(struct held_lock *tenure, struct signals *signals,
                          struct err *err);

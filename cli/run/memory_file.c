@@ -1,15 +1,33 @@
 #include "cli/run/memory_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 
+/* A seccomp filter may refuse memfd_create. /dev/shm is in memory too. */
+static int create(bool inherited)
+{
+    char path[] = "/dev/shm/kvctl-XXXXXX";
+    int fd = memfd_create("kvctl", inherited ? 0 : MFD_CLOEXEC);
+
+    if (fd >= 0 || (errno != ENOSYS && errno != EPERM)) {
+        return fd;
+    }
+    fd = mkostemp(path, inherited ? 0 : O_CLOEXEC);
+    if (fd >= 0) {
+        unlink(path);
+    }
+    return fd;
+}
+
 int memory_file_open(struct slice bytes, bool inherited, struct err *err)
 {
-    int fd = memfd_create("kvctl", inherited ? 0 : MFD_CLOEXEC);
+    int fd = create(inherited);
     size_t done = 0;
 
     while (fd >= 0 && done < bytes.len) {

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "cli/command.h"
+#include "cli/errors.h"
 #include "cli/files/layout.h"
 #include "cli/lib/refusal.h"
 #include "cli/requests.h"
@@ -140,7 +141,7 @@ enum exit_code period_claim(struct session *session, const struct period *period
         *claimed = true;
         return EXIT_OK;
     }
-    if (rc == ERR_EXISTS) { /* a parallel nested call may have claimed it */
+    if (rc == ERR_UNMET) { /* a parallel nested call may have claimed it */
         code = read_record(session, period, &due, &revision, err);
         if (code != EXIT_OK || !due) {
             return code;

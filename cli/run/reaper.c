@@ -37,7 +37,6 @@ int reaper_start(struct err *err)
     if (getpid() != 1) {
         return 0;
     }
-    signal(SIGCHLD, SIG_DFL);
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before);
     worker = fork();

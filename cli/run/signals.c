@@ -7,21 +7,25 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/process.h"
 
 static const int handled[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,
                               SIGUSR1, SIGUSR2, SIGTSTP, SIGCHLD};
 
 int signals_open(struct signals *signals, struct err *err)
 {
-    sigset_t set;
+    sigset_t set, blocked;
 
     sigemptyset(&set);
     for (size_t i = 0; i < ARRAY_LEN(handled); i++) {
-        sigaddset(&set, handled[i]);
+        /* Linux delivers a blocked signal even if it is ignored. */
+        if (process_handles(handled[i])) {
+            sigaddset(&set, handled[i]);
+        }
     }
-    /* A parent that ignores the end of its children must not make us miss ours. */
-    signal(SIGCHLD, SIG_DFL);
-    pthread_sigmask(SIG_BLOCK, &set, &signals->old);
+    blocked = set;
+    sigaddset(&blocked, SIGPIPE);
+    pthread_sigmask(SIG_BLOCK, &blocked, &signals->old);
     signals->fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (signals->fd < 0) {
         return err_set(err, ERR_IO, "signalfd: %s", strerror(errno));
@@ -48,7 +52,8 @@ int signals_next(struct signals *signals)
 
 bool signals_ends(int number)
 {
-    return number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
+    return number == SIGINT || number == SIGTERM || number == SIGQUIT ||
+           (number == SIGHUP && !process_ignores(SIGHUP));
 }
 
 void signals_die(struct signals *signals, int number)

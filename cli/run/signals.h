@@ -1,6 +1,7 @@
 /* Signals as something to read: while open, those that a person or a supervisor sends to
  * end or to steer a program, and the news of children, do not act but wait on a
- * descriptor. Signals that were ignored when we started (nohup) stay ignored.
+ * descriptor. For signals that were ignored at the start, see process_handles. SIGPIPE is
+ * deferred until signals_close, so that a command can release what it holds.
  *
  * Open it before any thread is started, so that no thread takes the signals. */
 #ifndef KVD_CLI_RUN_SIGNALS_H
@@ -23,7 +24,7 @@ void signals_close(struct signals *signals);
 /* The next signal that waits; 0: none. */
 int signals_next(struct signals *signals);
 
-/* Is it one that asks us to end: INT, TERM, HUP, QUIT. */
+/* Is it one that asks us to end: INT, TERM, QUIT, and HUP unless it is ignored. */
 bool signals_ends(int number);
 
 /* Ends this process as the signal would have ended it. */

@@ -5,15 +5,18 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/process.h"
 #include "base/utf8.h"
 #include "cli/command.h"
 #include "cli/print/json.h"
 #include "cli/run/child.h"
 #include "cli/run/memory_file.h"
+#include "cli/run/watch_sentinel.h"
 #include "cli/run/watchdog.h"
 
 #define BATCH_BYTES (4 * MIB) /* a batch ends with the record that reaches this size */
@@ -93,8 +96,9 @@ void watch_batch_clear(struct watch_batch *batch)
 
 /* ---- the command ---- */
 
-static int run_job(struct child *child, const struct child_spec *spec, int64_t timeout_ms,
-                   struct err *err)
+/* *interrupt is the signal that the command's process group received, or 0. */
+static int run_job(struct child *child, const struct child_spec *spec, int lock_fd,
+                   int64_t timeout_ms, int *interrupt, struct err *err)
 {
     int64_t term_at_ms = watchdog_now_ms() + timeout_ms;
     struct watchdog_times times = {.term_at_ms = term_at_ms,
@@ -111,8 +115,7 @@ static int run_job(struct child *child, const struct child_spec *spec, int64_t t
         child_wait(child);
         return rc;
     }
-    rc = child_go(child, err);
-    child_wait(child);
+    rc = watch_sentinel_run(child, lock_fd, interrupt, err);
     if (rc == 0 && watchdog_fired(&guard)) {
         rc = err_set(err, ERR_TIMEOUT, "did not finish within --batch-timeout");
     }
@@ -128,13 +131,20 @@ enum exit_code watch_batch_deliver(struct watch_batch *batch, const struct watch
     struct child child;
     struct err why = {0};
     off_t offset;
+    int interrupt = 0;
     int rc;
 
     spec.stdin_fd = memory_file_open(slice_of(batch->text, batch->len), false, err);
     if (spec.stdin_fd < 0) {
         return EXIT_ERROR;
     }
-    rc = run_job(&child, &spec, timeout_ms, &why);
+    rc = run_job(&child, &spec, w->lock_fd, timeout_ms, &interrupt, &why);
+    /* A signal that kvctl ignores should not end the feed, but the command may have
+     * handled it, so the batch is repeated once. */
+    if (rc == 0 && child.exit_code == 0 && interrupt != 0 && process_ignores(interrupt)) {
+        lseek(spec.stdin_fd, 0, SEEK_SET);
+        rc = run_job(&child, &spec, w->lock_fd, timeout_ms, &interrupt, &why);
+    }
     offset = lseek(spec.stdin_fd, 0, SEEK_CUR);
     close(spec.stdin_fd);
     if (rc == ERR_NOT_FOUND || rc == ERR_INVALID) {
@@ -143,6 +153,9 @@ enum exit_code watch_batch_deliver(struct watch_batch *batch, const struct watch
     }
     if (rc == 0 && child.exit_code != 0) {
         rc = err_set(&why, ERR_REFUSED, "exited with %d", child.exit_code);
+    } else if (rc == 0 && interrupt != 0) {
+        rc = err_set(&why, ERR_CANCELED, "was interrupted by signal %d (%s)", interrupt,
+                     strsignal(interrupt));
     } else if (rc == 0 && offset < (off_t)batch->len) {
         rc = err_set(&why, ERR_REFUSED,
                      "exited with 0 after reading %jd of %zu bytes (it must read all of "

@@ -30,7 +30,7 @@ void watch_batch_add(struct watch_batch *batch, const struct watch_record *recor
 bool watch_batch_is_full(const struct watch_batch *batch, int64_t records);
 
 /* Runs the watch's command on a batch that is not empty. Returns EXIT_OK only if the
- * command has read all of it and exited with 0 in time. */
+ * command has read all of it and exited with 0 in time, without being interrupted. */
 enum exit_code watch_batch_deliver(struct watch_batch *batch, const struct watching *w,
                                    int64_t timeout_ms, struct err *err);
 

@@ -78,6 +78,7 @@ enum exit_code watching_open(struct watching *w, struct session *session,
 
     *w = (struct watching){
         .session = session,
+        .lock_fd = -1,
         .show_progress = options->progress_notify,
         .watch = {.start_revision = options->rev,
                   .prev_kv = options->prev_kv,
@@ -137,19 +138,22 @@ void watching_close(struct watching *w)
 static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event,
                                   int64_t revision, struct err *err)
 {
-    struct child_spec spec = {.argv = w->command,
-                              .env = watch_environment(event, revision, &w->arena),
-                              .mask = w->mask};
-    struct child child;
-    int rc;
+    struct watch_environment env;
+    struct child_spec spec = {
+        .argv = w->command, .env = env.all, .mask = w->mask, .stdin_fd = -1};
+    struct child child = {0};
+    int rc = watch_environment_open(&env, event, revision, err);
 
-    spec.stdin_fd = memory_file_open(api_slice(event->kv->value), false, err);
-    if (spec.stdin_fd < 0) {
-        return EXIT_ERROR;
+    if (rc == 0) {
+        spec.stdin_fd = memory_file_open(api_slice(event->kv->value), false, err);
+        rc = spec.stdin_fd < 0 ? spec.stdin_fd : 0;
     }
-    fflush(w->session->printer.out);
-    rc = child_start(&child, &spec, err);
-    close(spec.stdin_fd);
+    if (rc == 0) {
+        fflush(w->session->printer.out);
+        rc = child_start(&child, &spec, err);
+        close(spec.stdin_fd);
+    }
+    watch_environment_close(&env);
     if (rc != 0) {
         return child.exit_code != 0 ? (enum exit_code)child.exit_code : EXIT_ERROR;
     }

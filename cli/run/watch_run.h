@@ -36,6 +36,7 @@ struct watching {
     const sigset_t *mask;       /* that it starts with */
     bool show_progress;
     struct watch_state *state; /* NULL: none */
+    int lock_fd;               /* locks the state file; -1: none */
     struct kvd_keys keys;
     struct key_range range; /* the keys as in a request */
     struct kvd_watch_options watch;

@@ -3,7 +3,6 @@
 #include "cli/run/watch_state.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -17,7 +16,7 @@
 #include "base/crc.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/files/folder_swap.h"
+#include "cli/files/file_replace.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/print/key_range.h"
@@ -68,7 +67,7 @@ static char *format(const struct watch_state *state, bool checksum)
 int watch_state_lock(const struct watch_state *state, struct err *err)
 {
     char *path = mem_printf("%s.lock", state->path);
-    int fd = open(path, O_RDONLY | O_CREAT | (state->batched ? 0 : O_CLOEXEC), 0644);
+    int fd = file_open_lock(path);
     int rc = fd >= 0 ? 0 : fail(state, "lock", err);
     int64_t until_ms = clock_ms() + LOCK_WAIT_MS;
 

@@ -36,7 +36,6 @@ struct watch_state {
 const char *watch_state_option(const struct watch_state *state);
 
 /* Excludes other watches from the file, and returns the descriptor that holds the lock.
- * The commands of a batched watch inherit it, so that a successor waits for them too.
  * ERR_INVALID: the file is in use; ERR_IO. */
 int watch_state_lock(const struct watch_state *state, struct err *err);
 

@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/process.h"
 
 #define GUARD_LOOK_MS 20 /* how often it looks whether the job is gone */
 
@@ -52,7 +53,7 @@ static void guard_settle(int *fd, int *timer)
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     *fd = dup2(*fd, STDIN_FILENO);
-    close_range(STDIN_FILENO + 1, ~0u, 0);
+    process_close_from(STDIN_FILENO + 1);
     *timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
 }
 

@@ -72,7 +72,8 @@ static int check_writable(struct installation *in, const char *file, struct err 
     return 0;
 }
 
-/* A new record means that the trust directory is empty, so an earlier owner is erased. */
+/* A new record means that an earlier owner of the trust directory is erased or replaced.
+ */
 static bool is_available(struct installation *in, const struct contexts *contexts)
 {
     const json_t *context = json_object_get(contexts->all, admin_context_name(in));
@@ -230,37 +231,54 @@ static int ask_member(struct client *client, bool joins, struct err *err)
     return rc;
 }
 
+int admin_connect(struct installation *in, const struct endpoint *endpoint,
+                  int64_t timeout_ms, struct client **out, struct err *err)
+{
+    const char *dir = directory(in);
+    struct client_options options = {.endpoints = endpoint,
+                                     .n_endpoints = 1,
+                                     .fixed = true,
+                                     .dial_timeout_ms = timeout_ms,
+                                     .command_timeout_ms = timeout_ms};
+
+    if (endpoint->scheme != ENDPOINT_HTTP &&
+        installation_has(in, dir, CREDENTIALS_CERT)) {
+        options.tls = (struct tls_options){
+            .ca_file = installation_printf(in, "%s/" CREDENTIALS_CA, dir),
+            .cert_file = installation_printf(in, "%s/" CREDENTIALS_CERT, dir),
+            .key_file = installation_printf(in, "%s/" CREDENTIALS_KEY, dir)};
+    }
+    return client_open(&options, out, err);
+}
+
+const char *admin_endpoints(struct installation *in)
+{
+    struct stored_credentials stored = {0};
+    bool loaded = credentials_load(directory(in), &stored, NULL) == 0;
+    const char *list = arena_text(&in->arena, loaded ? stored.state.endpoints : "");
+
+    credentials_close(&stored);
+    return list;
+}
+
 int admin_check_ready(struct installation *in, struct err *err)
 {
     const struct setup_record *r = &in->record;
     const char *url = installation_url(in, r->address, r->client_port);
     struct endpoint endpoint;
-    struct client_options options = {.endpoints = &endpoint,
-                                     .n_endpoints = 1,
-                                     .fixed = true,
-                                     .dial_timeout_ms = CHECK_MS,
-                                     .command_timeout_ms = CHECK_MS};
-    struct contexts contexts;
     struct client *client;
-    json_t *context;
-    int rc = contexts_open(&contexts, err);
+    int rc;
 
-    if (rc != 0 || endpoint_parse(url, &endpoint, err) != 0 ||
-        contexts_find(&contexts, admin_context_name(in), &context, err) != 0) {
-        contexts_close(&contexts);
+    if (endpoint_parse(url, &endpoint, err) != 0) {
         return err->code;
     }
     /* Behind NAT, a machine often cannot connect to its own public address. */
     snprintf(endpoint.host, sizeof(endpoint.host), "%s", r->listen);
-    options.tls = (struct tls_options){.ca_file = context_stored(context, "cacert"),
-                                       .cert_file = context_stored(context, "cert"),
-                                       .key_file = context_stored(context, "key")};
-    rc = client_open(&options, &client, err);
+    rc = admin_connect(in, &endpoint, CHECK_MS, &client, err);
     if (rc == 0) {
         rc = ask_member(client, strcmp(in->command, "join") == 0, err);
         client_close(client);
     }
-    contexts_close(&contexts);
     return rc;
 }
 

@@ -23,6 +23,15 @@ void admin_forget_key(struct installation *in);
 int admin_install(struct installation *in, const Kvd__V1__Authority *authority,
                   struct slice certificate, const char *endpoints, struct err *err);
 
+/* Opens a client for one endpoint, with the context's files if there are any. */
+struct client;
+struct endpoint;
+int admin_connect(struct installation *in, const struct endpoint *endpoint,
+                  int64_t timeout_ms, struct client **out, struct err *err);
+
+/* The endpoints that the context last knew, or "". */
+const char *admin_endpoints(struct installation *in);
+
 /* Succeeds if this member is a voter and serves a linearizable read with the context. */
 int admin_check_ready(struct installation *in, struct err *err);
 

@@ -6,14 +6,18 @@
 #include "cli/setup/installation.h"
 #include "cli/trust/token.h"
 
-/* Steps 1 to 4, for an open installation that is not configured yet. */
+/* Steps 1 to 4, for an open installation that is not configured yet. With --dry-run, only
+ * step 1. */
 int setup_init(struct installation *in, struct err *err);
 int setup_join(struct installation *in, const struct token *token, struct err *err);
 
-/* For a configured installation: fail if it is not what the command was to create. */
+/* Steps 1 and 2 of kvd init --from and --from-survivor. setup_init continues. */
+int setup_recover(struct installation *in, struct err *err);
+
+/* For a configured installation: fails if it is not what the command was to create. */
 int setup_init_verify(struct installation *in, struct err *err);
-int setup_join_verify(struct installation *in, const struct token *token,
-                      struct err *err);
+
+const char *setup_invitation_id(struct installation *in, const struct token *token);
 
 /* Print the next steps. */
 int setup_init_explain(struct installation *in, struct err *err);

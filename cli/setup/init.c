@@ -1,6 +1,7 @@
 /* kvd init: creates the CA, the first member and the administrator's key, all offline.
  * The trust file holds what the member proposes at its first start, before it admits a
- * client: root's key, two invitations and authentication. */
+ * client: root's key, two invitations and authentication. After a recovery, the CA and
+ * the data are already in place, and authentication stays as the data has it. */
 #include <openssl/hmac.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,7 +21,7 @@
 struct keys {
     struct cert *member;
     struct cert *admin;
-    struct cert *ca;
+    struct cert *ca; /* that issues users' certificates */
 };
 
 static int64_t now_ms(void)
@@ -28,20 +29,15 @@ static int64_t now_ms(void)
     return (int64_t)time(NULL) * 1000;
 }
 
-static ProtobufCBinaryData id_of(const struct cert *key)
-{
-    return api_bytes(slice_of(cert_key_id(key), KEY_ID_SIZE));
-}
-
 /* The secrets derive from the member's private key, so that a repeated command can print
- * the same tokens although they are stored nowhere. */
-static void derive_secret(const struct cert *member, size_t number,
-                          uint8_t secret[TOKEN_SECRET_SIZE])
+ * the same tokens although they are stored nowhere. A recovery can keep that key. */
+static void derive_secret(struct installation *in, const struct cert *member,
+                          size_t number, uint8_t secret[TOKEN_SECRET_SIZE])
 {
     char *key = cert_key_text(member);
-    char label[64];
+    const char *label = installation_printf(in, "kvd init invitation %zu%s", number,
+                                            in->record.invitation);
 
-    snprintf(label, sizeof(label), "kvd init invitation %zu", number);
     CHECK(HMAC(EVP_sha256(), key, (int)strlen(key), (const uint8_t *)label, strlen(label),
                secret, NULL) != NULL);
     cert_text_free(key);
@@ -50,23 +46,22 @@ static void derive_secret(const struct cert *member, size_t number,
 /* ---- the trust file ---- */
 
 static int write_trust(struct installation *in, const struct keys *keys,
-                       Kvd__V1__Authority *authority, struct err *err)
+                       Kvd__V1__PeerTrust peers, struct err *err)
 {
     const struct setup_record *r = &in->record;
     char *url = arena_text(&in->arena, installation_url(in, r->address, r->peer_port));
     Kvd__Command__TrustFile file = KVD__COMMAND__TRUST_FILE__INIT;
     Kvd__Command__TrustFound founding = KVD__COMMAND__TRUST_FOUND__INIT;
-    Kvd__V1__PeerTrust peers = KVD__V1__PEER_TRUST__INIT;
     Kvd__V1__TrustedMember member = KVD__V1__TRUSTED_MEMBER__INIT;
     Kvd__V1__ListedKey own = KVD__V1__LISTED_KEY__INIT;
     Kvd__V1__ListedKey admin = KVD__V1__LISTED_KEY__INIT;
     Kvd__V1__Invitation invitations[N_INVITATIONS];
     Kvd__V1__Invitation *invitation_list[N_INVITATIONS];
 
-    own.id = id_of(keys->member);
+    own.id = key_id_bytes(cert_key_id(keys->member));
     own.name = arena_text(&in->arena, r->name);
     own.created_ms = now_ms();
-    admin.id = id_of(keys->admin);
+    admin.id = key_id_bytes(cert_key_id(keys->admin));
     admin.user = arena_text(&in->arena, ADMIN_USER);
     admin.name = own.name;
     admin.created_ms = own.created_ms;
@@ -74,7 +69,7 @@ static int write_trust(struct installation *in, const struct keys *keys,
     for (size_t i = 0; i < N_INVITATIONS; i++) {
         uint8_t secret[TOKEN_SECRET_SIZE], id[KEY_ID_SIZE];
 
-        derive_secret(keys->member, i, secret);
+        derive_secret(in, keys->member, i, secret);
         cert_hash(slice_of(secret, sizeof(secret)), id);
         kvd__v1__invitation__init(&invitations[i]);
         invitations[i].id = api_bytes(arena_dup(&in->arena, slice_of(id, sizeof(id))));
@@ -85,14 +80,13 @@ static int write_trust(struct installation *in, const struct keys *keys,
     member.key = &own;
     member.peer_urls = &url;
     member.n_peer_urls = 1;
-    peers.authority = authority;
     peers.members = (Kvd__V1__TrustedMember *[]){&member};
     peers.n_members = 1;
     founding.user_keys = (Kvd__V1__ListedKey *[]){&admin};
     founding.n_user_keys = 1;
     founding.invitations = invitation_list;
     founding.n_invitations = N_INVITATIONS;
-    founding.enable_auth = true;
+    founding.enable_auth = r->source[0] == '\0';
     file.peers = &peers;
     file.founding = &founding;
     return installation_trust(in, &file, err);
@@ -112,6 +106,7 @@ static int read_trust(struct installation *in, Kvd__Command__TrustFile **out,
 /* An interrupted command's CA is kept, because the context may already trust it. */
 static int load_ca(struct installation *in, struct cert **out, struct err *err)
 {
+    const Kvd__V1__Authority *authority;
     Kvd__Command__TrustFile *file;
 
     if (read_trust(in, &file, err) != 0) {
@@ -123,8 +118,13 @@ static int load_ca(struct installation *in, struct cert **out, struct err *err)
                        "Nothing was changed",
                        in->record.name, in->config_file);
     }
-    return trust_dir_find_ca(in->trust_dir, api_slice(file->peers->authority->ca), out,
-                             err);
+    authority = file->peers->authority;
+    return trust_dir_find_ca(
+        in->trust_dir,
+        api_slice(authority->phase >= KVD__V1__AUTHORITY__PHASE__USERS
+                      ? authority->next_ca
+                      : authority->ca),
+        out, err);
 }
 
 static int create_ca(struct installation *in, struct cert **out, struct err *err)
@@ -161,13 +161,22 @@ static int create_cluster(struct installation *in, const struct keys *keys,
     const struct member_config_cluster cluster = {
         .members = &self, .n_members = 1, .bootstrap = true};
     Kvd__V1__Authority authority = KVD__V1__AUTHORITY__INIT;
+    Kvd__V1__PeerTrust peers = KVD__V1__PEER_TRUST__INIT;
+    Kvd__Command__TrustFile *staged;
 
-    authority.generation = (uint64_t)now_ms();
-    authority.ca = api_bytes(cert_der(keys->ca));
-    authority.ca_id = id_of(keys->ca);
-    authority.lifetime_s = (uint32_t)r->lifetime_s;
-    if (write_trust(in, keys, &authority, err) != 0 ||
-        install_admin(in, keys, &authority, err) != 0) {
+    if (r->source[0] == '\0') {
+        authority.generation = (uint64_t)now_ms();
+        authority.ca = api_bytes(cert_der(keys->ca));
+        authority.ca_id = key_id_bytes(cert_key_id(keys->ca));
+        authority.lifetime_s = (uint32_t)r->lifetime_s;
+        peers.authority = &authority;
+    } else if (read_trust(in, &staged, err) == 0) {
+        peers = *staged->peers;
+    } else {
+        return err->code;
+    }
+    if (write_trust(in, keys, peers, err) != 0 ||
+        install_admin(in, keys, peers.authority, err) != 0) {
         return err->code;
     }
     return member_config_install(in, &cluster, err);
@@ -181,12 +190,17 @@ int setup_init(struct installation *in, struct err *err)
     int rc;
 
     if (!in->resumed) {
-        r->invitation = "";
         r->lifetime_s = in->options.lifetime_ms != 0 ? in->options.lifetime_ms / 1000
                                                      : CERT_LIFETIME_S;
         if (network_choose(in, NULL, err) != 0) {
             return err->code;
         }
+    }
+    if (r->source[0] != '\0' && !in->options.dry_run && setup_init_verify(in, err) != 0) {
+        return err->code;
+    }
+    if (in->options.dry_run) {
+        return network_check_ports(in, err);
     }
     r->expires_ms = now_ms() + INVITATION_MS;
     if ((has_ca && load_ca(in, &keys.ca, err) != 0) ||
@@ -207,11 +221,12 @@ int setup_init(struct installation *in, struct err *err)
 int setup_init_verify(struct installation *in, struct err *err)
 {
     if (!installation_has(in, in->data_dir, "IDENTITY")) {
-        return err_set(err, ERR_EXISTS,
-                       "member %s was already set up, but its data in %s is missing; kvd "
-                       "init never creates its cluster again. Start the member to rejoin "
-                       "the others or, if there are none, restore a backup",
-                       in->record.name, in->data_dir);
+        return err_set(
+            err, ERR_EXISTS,
+            "member %s was already set up, but its data in %s is missing; kvd "
+            "init never creates its cluster again. Start the member to rejoin "
+            "the others or, if there are none, restore a backup with kvd init --from",
+            in->record.name, in->data_dir);
     }
     return 0;
 }
@@ -234,7 +249,7 @@ static void print_tokens(struct installation *in, const struct cert *member,
     for (size_t i = 0; i < N_INVITATIONS; i++) {
         char *text;
 
-        derive_secret(member, i, token.secret);
+        derive_secret(in, member, i, token.secret);
         text = token_format(&token);
         printf("  kvd join %s\n", text);
         cert_text_free(text);
@@ -257,10 +272,11 @@ int setup_init_explain(struct installation *in, struct err *err)
         puts("\nTo add a member, get a token from kvctl invite.");
     }
     cert_free(member);
-    printf("\nEvery member holds the CA key, here in %s/" TRUST_CA_KEY
-           "; keep it secret.\n",
+    printf("\nEvery member holds the CA key, here in %s/" TRUST_CA_KEY ".\n"
+           "Backups do not: keep a secret copy elsewhere, and again after each CA "
+           "rotation.\n",
            in->trust_dir);
-    if (!in->record.done) {
+    if (!in->record.done && !installation_has(in, in->trust_dir, FORMER_CONFIG)) {
         fflush(stdout);
         fprintf(stderr,
                 "warning: the backups in %s are local and would be lost with this "

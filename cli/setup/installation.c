@@ -18,11 +18,13 @@
 #include "base/mem.h"
 #include "base/small_file.h"
 #include "base/utf8.h"
+#include "cli/files/links.h"
 #include "cli/setup/member_config.h"
+#include "cli/setup/owner.h"
+#include "cli/setup/replacement.h"
 #include "cli/setup/service.h"
 #include "node/pki/trust_dir.h"
 
-#define RECORD_FILE     "setup"
 #define FILE_BYTES_MAX  (64 * KIB)
 #define ALPHANUMERIC    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define NAME_CHARACTERS ALPHANUMERIC "._-"
@@ -123,15 +125,34 @@ static int create_directory(const char *path, mode_t mode, struct err *err)
     return rc;
 }
 
-static int create_own_directory(const struct installation *in, const char *path,
-                                mode_t mode, struct err *err)
+/* The member's user may own the parent, and so have put a link there. */
+static int give_directory(const struct installation *in, const char *path,
+                          struct err *err)
+{
+    char *target = link_follow(path, err);
+    int rc = 0;
+
+    if (target == NULL) {
+        return err->code;
+    }
+    if (lchown(target, in->uid, in->gid) != 0) {
+        rc = err_set(err, ERR_IO, "cannot write to %s: %s", path, strerror(errno));
+    }
+    free(target);
+    return rc;
+}
+
+int installation_directory(const struct installation *in, const char *path, mode_t mode,
+                           struct err *err)
 {
     char *inside = mem_printf("%s/.", path);
     int rc = create_directory(path, mode, err);
 
-    if (rc == 0 && (access(inside, W_OK | X_OK) != 0 ||
-                    (in->packaged && chown(inside, in->uid, in->gid) != 0))) {
+    if (rc == 0 && access(inside, W_OK | X_OK) != 0) {
         rc = err_set(err, ERR_IO, "cannot write to %s: %s", path, strerror(errno));
+    }
+    if (rc == 0 && in->sets_owner && in->owner_depth == 0) {
+        rc = give_directory(in, path, err);
     }
     free(inside);
     return rc;
@@ -143,9 +164,9 @@ int installation_prepare(const struct installation *in, struct err *err)
     int rc = 0;
 
     *strrchr(config_dir, '/') = '\0';
-    if (create_own_directory(in, in->data_dir, 0700, err) != 0 ||
-        create_own_directory(in, in->backup_dir, 0700, err) != 0 ||
-        create_own_directory(in, in->log_dir, 0750, err) != 0 ||
+    if (installation_directory(in, in->data_dir, 0700, err) != 0 ||
+        installation_directory(in, in->backup_dir, 0700, err) != 0 ||
+        installation_directory(in, in->log_dir, 0750, err) != 0 ||
         create_directory(config_dir, 0755, err) != 0) {
         rc = ERR_IO;
     } else if (access(config_dir, W_OK) != 0) {
@@ -160,11 +181,26 @@ bool installation_has(struct installation *in, const char *dir, const char *name
     return access(installation_printf(in, "%s/%s", dir, name), F_OK) == 0;
 }
 
+/* Root may replace a member that another user runs. If --dir itself is not root's, that
+ * user controls every path, also those in kvd.yaml. */
+static int follow_owner(struct installation *in, struct err *err)
+{
+    struct stat dir;
+
+    if (geteuid() != 0 || stat(in->trust_dir, &dir) != 0 || dir.st_uid == 0) {
+        return 0;
+    }
+    in->sets_owner = true;
+    in->uid = dir.st_uid;
+    in->gid = dir.st_gid;
+    return stat(in->root, &dir) == 0 && dir.st_uid == 0 ? 0 : owner_enter(in, err);
+}
+
 static int locate_below_dir(struct installation *in, struct err *err)
 {
     char *root;
 
-    if (create_directory(in->options.dir, 0700, err) != 0) {
+    if (!in->options.from_survivor && create_directory(in->options.dir, 0700, err) != 0) {
         return ERR_IO;
     }
     root = realpath(in->options.dir, NULL);
@@ -181,13 +217,13 @@ static int locate_below_dir(struct installation *in, struct err *err)
     in->trust_dir = installation_printf(in, "%s/trust", in->root);
     in->backup_dir = installation_printf(in, "%s/backups", in->root);
     in->log_dir = in->root;
-    return 0;
+    return follow_owner(in, err);
 }
 
 /* Child processes inherit the lock, so that none outlives it. */
 static int take_lock(struct installation *in, struct err *err)
 {
-    if (create_own_directory(in, in->trust_dir, 0700, err) != 0) {
+    if (installation_directory(in, in->trust_dir, 0700, err) != 0) {
         return ERR_IO;
     }
     in->lock = open(in->trust_dir, O_RDONLY | O_DIRECTORY);
@@ -206,39 +242,47 @@ static int take_lock(struct installation *in, struct err *err)
 
 /* ---- the record ---- */
 
-int installation_save(const struct installation *in, struct err *err)
+int installation_save_in(const struct installation *in, const char *dir, struct err *err)
 {
     const struct setup_record *r = &in->record;
     json_t *json = json_pack(
-        "{ss ss ss ss ss sI sI sI sI sI sb}", "command", r->command, "invitation",
-        r->invitation, "name", r->name, "address", r->address, "listen", r->listen,
-        "client_port", (json_int_t)r->client_port, "peer_port", (json_int_t)r->peer_port,
-        "lifetime_s", (json_int_t)r->lifetime_s, "context", (json_int_t)r->context,
-        "expires_ms", (json_int_t)r->expires_ms, "done", r->done);
+        "{ss ss ss ss ss sI sI sI sI sI sb ss ss ss}", "command", r->command,
+        "invitation", r->invitation, "name", r->name, "address", r->address, "listen",
+        r->listen, "client_port", (json_int_t)r->client_port, "peer_port",
+        (json_int_t)r->peer_port, "lifetime_s", (json_int_t)r->lifetime_s, "context",
+        (json_int_t)r->context, "expires_ms", (json_int_t)r->expires_ms, "done", r->done,
+        "source", r->source, "aside", r->aside, "report", r->report);
     char *text = json_dumps(json, JSON_INDENT(2));
     int rc;
 
     CHECK(text != NULL);
-    rc = trust_dir_put(in->trust_dir, RECORD_FILE, slice_str(text), err);
+    rc = trust_dir_put(dir, RECORD_FILE, slice_str(text), err);
     free(text);
     json_decref(json);
     return rc;
 }
 
+int installation_save(const struct installation *in, struct err *err)
+{
+    return installation_save_in(in, in->trust_dir, err);
+}
+
 static bool parse_record(struct installation *in, json_t *json)
 {
     struct setup_record r = {0};
-    const char **texts[] = {&r.command, &r.invitation, &r.name, &r.address, &r.listen};
+    const char **texts[] = {&r.command, &r.invitation, &r.name,  &r.address,
+                            &r.listen,  &r.source,     &r.aside, &r.report};
     json_int_t client_port, peer_port, lifetime_s, context, expires_ms;
     int done;
 
-    if (json_unpack(json, "{ss ss ss ss ss sI sI sI sI sI sb}", "command", &r.command,
-                    "invitation", &r.invitation, "name", &r.name, "address", &r.address,
-                    "listen", &r.listen, "client_port", &client_port, "peer_port",
-                    &peer_port, "lifetime_s", &lifetime_s, "context", &context,
-                    "expires_ms", &expires_ms, "done", &done) != 0 ||
-        !member_name_valid(r.name) || !cert_host_valid(r.address) ||
-        !cert_host_valid(r.listen)) {
+    if (json_unpack(json, "{ss ss ss ss ss sI sI sI sI sI sb ss ss ss}", "command",
+                    &r.command, "invitation", &r.invitation, "name", &r.name, "address",
+                    &r.address, "listen", &r.listen, "client_port", &client_port,
+                    "peer_port", &peer_port, "lifetime_s", &lifetime_s, "context",
+                    &context, "expires_ms", &expires_ms, "done", &done, "source",
+                    &r.source, "aside", &r.aside, "report", &r.report) != 0 ||
+        strchr(r.aside, '/') != NULL || !member_name_valid(r.name) ||
+        !cert_host_valid(r.address) || !cert_host_valid(r.listen)) {
         return false;
     }
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
@@ -254,9 +298,9 @@ static bool parse_record(struct installation *in, json_t *json)
     return true;
 }
 
-static int read_record(struct installation *in, struct err *err)
+int installation_read_record(struct installation *in, const char *dir, struct err *err)
 {
-    const char *path = installation_printf(in, "%s/" RECORD_FILE, in->trust_dir);
+    const char *path = installation_printf(in, "%s/" RECORD_FILE, dir);
     struct buf text = BUF_INIT(FILE_BYTES_MAX);
     int rc = small_file_read(path, &text, err);
 
@@ -317,23 +361,21 @@ static int check_repetition(struct installation *in, struct err *err)
     const char *option = find_contradiction(in);
     const char *earlier;
 
-    if (option == NULL && strcmp(in->command, in->record.command) == 0) {
+    if (option == NULL && strcmp(in->command, in->record.command) == 0 &&
+        strcmp(in->source, in->record.source) == 0) {
         return 0;
     }
-    earlier = installation_printf(in, "kvd %s%s%s", in->record.command,
-                                  option != NULL ? " " : "", option ? option : "");
-    if (in->configured && strcmp(in->command, "join") == 0) {
-        return err_set(err, ERR_EXISTS,
-                       "%s already belongs to member %s, from %s; nothing was changed. "
-                       "To discard that member and its data, stop it, empty that "
-                       "directory and %s, delete %s, and repeat this command",
-                       in->trust_dir, in->record.name, earlier, in->data_dir,
-                       in->config_file);
-    }
+    earlier =
+        installation_printf(in, "kvd %s%s%s%s", in->record.command, in->record.source,
+                            option != NULL ? " " : "", option != NULL ? option : "");
     if (in->configured) {
         return err_set(err, ERR_EXISTS,
                        "%s already belongs to member %s, from %s; nothing was changed",
                        in->trust_dir, in->record.name, earlier);
+    }
+    if (in->record.aside[0] != '\0') {
+        return err_set(err, ERR_EXISTS, "an earlier %s was interrupted; repeat it first",
+                       earlier);
     }
     return err_set(
         err, ERR_EXISTS,
@@ -377,15 +419,15 @@ static int check_unused(struct installation *in, enum member_config_state config
                        in->trust_dir);
     }
     /* An interrupted command can have created data only after its trust file. */
-    if (!installation_has(in, in->trust_dir, TRUST_FILE) && check_no_data(in, err) != 0) {
+    if (!installation_has(in, in->trust_dir, TRUST_FILE) && in->record.aside[0] == '\0' &&
+        check_no_data(in, err) != 0) {
         return err->code;
     }
     if (config == MEMBER_CONFIG_OURS) {
         return err_set(err, ERR_EXISTS,
                        "%s belongs to a member whose keys and data are missing; nothing "
-                       "was changed. Mount its disk, or delete that file and run kvd "
-                       "join with a token from kvctl invite (with --replace NAME if "
-                       "kvctl member list still shows the member)",
+                       "was changed. Mount its disk, run kvd join with a token from "
+                       "kvctl invite, or restore a backup with kvd init --from",
                        in->config_file);
     }
     if (config == MEMBER_CONFIG_OTHER) {
@@ -394,6 +436,102 @@ static int check_unused(struct installation *in, enum member_config_state config
                        "repeat the command",
                        in->config_file);
     }
+    return 0;
+}
+
+/* The same command line can also mean that the recovered cluster was lost in turn. */
+static bool repeats_recovery(struct installation *in)
+{
+    const Kvd__Command__TrustFile *file = installation_trust_file(in);
+
+    return strcmp(in->source, in->record.source) == 0 && file != NULL &&
+           installation_has(in, in->data_dir, "IDENTITY") &&
+           (file->founding != NULL || (!in->record.done && file->peers->n_members == 1));
+}
+
+/* An interrupted command may be impossible to complete, as when its cluster is lost. */
+static bool abandons_setup(struct installation *in)
+{
+    if (in->options.dry_run && replacement_find(in) != NULL) {
+        return false; /* staging would discard committed files */
+    }
+    if (in->source[0] == '\0') {
+        return strcmp(in->command, "join") == 0 && in->record.source[0] != '\0';
+    }
+    return strcmp(in->source, in->record.source) != 0 ||
+           !installation_has(in, in->data_dir, "IDENTITY");
+}
+
+static bool must_replace(struct installation *in, enum member_config_state config)
+{
+    if (in->resumed && !in->configured) {
+        return abandons_setup(in);
+    }
+    if (in->source[0] != '\0') {
+        return config != MEMBER_CONFIG_OURS || !in->resumed || !repeats_recovery(in);
+    }
+    if (strcmp(in->command, "join") != 0) {
+        return false;
+    }
+    if (in->resumed) {
+        return strcmp(in->invitation, in->record.invitation) != 0;
+    }
+    return config == MEMBER_CONFIG_OURS || config == MEMBER_CONFIG_BLOCKED ||
+           installation_has(in, in->trust_dir, TRUST_FILE);
+}
+
+static void begin_record(struct installation *in)
+{
+    in->record = (struct setup_record){.command = in->command,
+                                       .invitation = in->invitation,
+                                       .source = in->source,
+                                       .aside = "",
+                                       .report = ""};
+    in->resumed = in->configured = false;
+}
+
+static int begin_replacement(struct installation *in, enum member_config_state config,
+                             struct err *err)
+{
+    const char *instead =
+        in->options.from_survivor  ? ". To keep it, use kvd --force-new-cluster instead "
+                                     "(see kvctl member survivors)"
+        : in->options.from != NULL ? ". To keep it, use kvctl snapshot restore instead"
+                                   : "";
+
+    if (config == MEMBER_CONFIG_OTHER) {
+        return err_set(err, ERR_EXISTS,
+                       "%s was not written by kvd init or kvd join; nothing was changed. "
+                       "To replace it, move it away and repeat this command%s",
+                       in->config_file, instead);
+    }
+    member_config_recall(in);
+    if (in->options.name == NULL && in->resumed) {
+        in->options.name = in->record.name;
+    }
+    begin_record(in);
+    in->replaces = true;
+    return 0;
+}
+
+/* Also completes a replacement that was interrupted after its commit point. */
+static int find_progress(struct installation *in, enum member_config_state config,
+                         struct err *err)
+{
+    const char *staged = config == MEMBER_CONFIG_BLOCKED ? replacement_find(in) : NULL;
+    const char *dir = in->trust_dir;
+
+    begin_record(in);
+    if (staged != NULL && in->options.dry_run) {
+        dir = installation_has(in, staged, RECORD_FILE) ? staged : dir;
+    } else if (staged != NULL && replacement_complete(in, err) != 0) {
+        return err->code;
+    }
+    in->resumed = installation_has(in, dir, RECORD_FILE);
+    if (in->resumed && installation_read_record(in, dir, err) != 0) {
+        return err->code;
+    }
+    in->configured = in->resumed && (in->record.done || config == MEMBER_CONFIG_OURS);
     return 0;
 }
 
@@ -407,12 +545,15 @@ int installation_open(struct installation *in, struct err *err)
     if (rc != 0 || take_lock(in, err) != 0) {
         return err->code;
     }
-    in->resumed = installation_has(in, in->trust_dir, RECORD_FILE);
-    if (in->resumed && read_record(in, err) != 0) {
+    config = member_config_state(in);
+    if (((config == MEMBER_CONFIG_OURS || config == MEMBER_CONFIG_BLOCKED) &&
+         member_config_find_data(in, err) != 0) ||
+        find_progress(in, config, err) != 0) {
         return err->code;
     }
-    config = member_config_state(in);
-    in->configured = in->resumed && (in->record.done || config == MEMBER_CONFIG_OURS);
+    if (must_replace(in, config)) {
+        return begin_replacement(in, config, err);
+    }
     if (in->resumed && check_repetition(in, err) != 0) {
         return err->code;
     }
@@ -436,6 +577,20 @@ void installation_close(struct installation *in)
 }
 
 /* ---- keys and certificates ---- */
+
+struct cert *installation_old_key(const struct installation *in)
+{
+    struct cert *key = NULL;
+
+    return trust_dir_member_key(in->trust_dir, &key, &(struct err){0}) == 0 ? key : NULL;
+}
+
+Kvd__Command__TrustFile *installation_trust_file(struct installation *in)
+{
+    Kvd__Command__TrustFile *file;
+
+    return trust_dir_read(in->trust_dir, &in->arena, &file, NULL) == 0 ? file : NULL;
+}
 
 int installation_key(struct installation *in, struct cert **out, struct err *err)
 {

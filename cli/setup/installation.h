@@ -8,7 +8,9 @@
  *  3. Create the cluster or enroll, and write the trust files and the context.
  *  4. Install kvd.yaml. The member cannot run earlier, and step 3 is never repeated
  *     later, so a lost data directory is never bootstrapped again.
- *  5. Start the service, print the result and mark the record as done. */
+ *  5. Start the service, print the result and mark the record as done.
+ *
+ * A recovery, or a join on a former member, replaces step 2 with replacement.h. */
 #ifndef KVD_CLI_SETUP_INSTALLATION_H
 #define KVD_CLI_SETUP_INSTALLATION_H
 
@@ -33,13 +35,27 @@ struct setup_options {
     int64_t peer_port;
     int64_t lifetime_ms;
     int64_t timeout_ms;
+    bool dry_run;
+    bool force;
     bool help;
+    /* For a recovery. */
+    const char *from;
+    bool from_survivor;
+    const char *at;
+    int64_t revision;
+    int64_t past;
+    const char *pipe;
+    const char *ca_key;
+    bool allow_gap;
 };
 
 /* The file `setup` in the trust directory. */
 struct setup_record {
     const char *command;    /* "init" or "join"; NULL: there is no record */
-    const char *invitation; /* join: its ID in hexadecimal; init: "" */
+    const char *invitation; /* join: its ID in hexadecimal; init: "" or a salt */
+    const char *source;     /* the options that select a recovery's data, or "" */
+    const char *aside;      /* the subdirectory for a former member's files, or "" */
+    const char *report;     /* what a recovery kept and lost, or "" */
     const char *name;
     const char *address; /* an IP address without brackets, or a host name */
     const char *listen;  /* an IP address */
@@ -53,14 +69,17 @@ struct setup_record {
 
 struct installation {
     const char *command;
-    const char *server; /* the path of kvd */
+    const char *source;     /* as in the record, for this command */
+    const char *invitation; /* likewise */
+    const char *server;     /* the path of kvd */
     struct setup_options options;
     struct setup_record record;
     struct arena arena; /* holds all strings */
     bool packaged;      /* without --dir: systemd runs the member */
-    const char *user;   /* that runs the member, if packaged */
+    bool sets_owner;    /* root acts for the unit's user, or the owner of --dir */
     uid_t uid;
     gid_t gid;
+    int owner_depth;  /* see owner.h */
     const char *root; /* the absolute path of --dir */
     const char *config_file;
     const char *data_dir;
@@ -70,6 +89,10 @@ struct installation {
     int lock;
     bool resumed;    /* an earlier command has reached step 2 */
     bool configured; /* ... and has completed step 4 */
+    bool replaces;   /* this command sets aside whatever member is here */
+    bool staging;    /* staged files exist, and are not committed */
+    bool stopped;    /* this command has stopped the unit, which was active */
+    int data_lock;
 };
 
 /* Finds the paths, takes the lock and reads the record. Fails if the command would
@@ -81,6 +104,19 @@ void installation_close(struct installation *in);
 int installation_prepare(const struct installation *in, struct err *err);
 
 int installation_save(const struct installation *in, struct err *err);
+
+/* The record in a directory other than the trust directory. */
+#define RECORD_FILE "setup"
+int installation_save_in(const struct installation *in, const char *dir, struct err *err);
+int installation_read_record(struct installation *in, const char *dir, struct err *err);
+
+/* Creates a directory that belongs to the member's user, and any missing parents. */
+int installation_directory(const struct installation *in, const char *path, mode_t mode,
+                           struct err *err);
+
+/* These return NULL if the file is missing or damaged. The caller frees the key. */
+struct cert *installation_old_key(const struct installation *in);
+Kvd__Command__TrustFile *installation_trust_file(struct installation *in);
 
 /* Undoes step 2, when it is certain that no cluster knows the keys. */
 void installation_forget(const struct installation *in);

@@ -1,7 +1,8 @@
 /* kvd join: redeems a member invitation. A first request changes nothing, and checks the
  * token, the clock, the name and the network. The second adds the member, which first
  * runs as a learner and so cannot affect the quorum. The cluster binds the invitation to
- * the member's key, so both can be repeated. */
+ * the member's key, so both can be repeated. A former member's files are set aside
+ * between the two. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,6 +14,8 @@
 #include "cli/setup/commands.h"
 #include "cli/setup/member_config.h"
 #include "cli/setup/network.h"
+#include "cli/setup/old_cluster.h"
+#include "cli/setup/replacement.h"
 #include "cli/trust/enroll.h"
 #include "node/pki/trust_dir.h"
 
@@ -28,7 +31,7 @@ struct joiner {
     struct enroll_result result;
 };
 
-static const char *invitation_id(struct installation *in, const struct token *token)
+const char *setup_invitation_id(struct installation *in, const struct token *token)
 {
     char hex[2 * KEY_ID_SIZE + 1];
     uint8_t id[KEY_ID_SIZE];
@@ -38,8 +41,9 @@ static const char *invitation_id(struct installation *in, const struct token *to
     return arena_text(&in->arena, hex);
 }
 
-/* With a probe, the request changes nothing. */
-static int ask(struct joiner *j, const struct network_probe *probe, struct err *err)
+/* probe may be NULL. */
+static int ask(struct joiner *j, bool check_only, const struct network_probe *probe,
+               struct err *err)
 {
     struct installation *in = j->in;
     const struct setup_record *r = &in->record;
@@ -49,8 +53,8 @@ static int ask(struct joiner *j, const struct network_probe *probe, struct err *
         .token = j->token,
         .caller = j->member,
         .request = &request,
-        .timeout_ms = (uint64_t)i64_min(in->options.timeout_ms,
-                                        probe != NULL ? CHECK_MS : ENROLL_MS)};
+        .timeout_ms =
+            (uint64_t)i64_min(in->options.timeout_ms, check_only ? CHECK_MS : ENROLL_MS)};
     int rc;
 
     join.name = arena_text(&in->arena, r->name);
@@ -64,7 +68,7 @@ static int ask(struct joiner *j, const struct network_probe *probe, struct err *
     request.user_key = api_bytes(cert_public_key(j->admin));
     request.host = arena_text(&in->arena, installation_host_name(in));
     request.join = &join;
-    request.check_only = probe != NULL;
+    request.check_only = check_only;
     j->result = (struct enroll_result){0};
     rc = enroll_call(&call, &in->arena, &j->result, err);
     if (rc == 0 && j->result.response->join == NULL) {
@@ -82,12 +86,35 @@ static int check(struct joiner *j, struct err *err)
         network_probe_start(j->in, &probe, err) != 0) {
         return err->code;
     }
-    rc = ask(j, &probe, err);
+    rc = ask(j, true, &probe, err);
     network_probe_stop(&probe);
     if (rc != 0 || enroll_check_clock(j->result.response, err) != 0) {
         return err->code;
     }
     return network_check_members(j->in, j->result.response->join, err);
+}
+
+/* The former member may be running and hold the ports, so it is stopped only after the
+ * token is known to be valid. */
+static int check_former(struct joiner *j, struct err *err)
+{
+    struct installation *in = j->in;
+    int rc = ask(j, true, NULL, err);
+    const Kvd__V1__JoinResponse *join = rc == 0 ? j->result.response->join : NULL;
+    struct err refusal;
+
+    if ((rc == 0 || j->result.refusal == API_MEMBER_NAME_TAKEN) &&
+        old_cluster_check_join(in, j->token, join, &refusal) != 0) {
+        *err = refusal;
+        return err->code;
+    }
+    if (rc != 0 || enroll_check_clock(j->result.response, err) != 0) {
+        return err->code;
+    }
+    if (in->options.dry_run) {
+        return replacement_may_be_running(in) ? 0 : check(j, err);
+    }
+    return replacement_stop_member(in, err) != 0 ? err->code : check(j, err);
 }
 
 /* Throwaway keys, so that a failed check leaves no files. */
@@ -97,7 +124,7 @@ static int check_first(struct joiner *j, struct err *err)
 
     if (network_choose(j->in, j->token->endpoints, err) != 0 ||
         cert_new_key(&j->member, err) != 0 || cert_new_key(&j->admin, err) != 0 ||
-        check(j, err) != 0) {
+        (j->in->replaces ? check_former(j, err) : check(j, err)) != 0) {
         rc = err->code;
     }
     cert_free(j->member);
@@ -217,7 +244,7 @@ static int enroll(struct joiner *j, struct err *err)
 {
     struct installation *in = j->in;
 
-    if (ask(j, NULL, err) == 0) {
+    if (ask(j, false, NULL, err) == 0) {
         return install(in, j->result.response, err) == 0
                    ? 0
                    : err_prefix(err, err->code,
@@ -236,17 +263,37 @@ static int enroll(struct joiner *j, struct err *err)
     return err->code;
 }
 
+static int begin(struct joiner *j, struct err *err)
+{
+    struct installation *in = j->in;
+
+    if (check_first(j, err) != 0) {
+        return err->code;
+    }
+    if (in->options.dry_run) {
+        return 0;
+    }
+    if (!in->replaces) {
+        return installation_save(in, err);
+    }
+    return replacement_open(in, err) != 0 ? err->code : replacement_commit(in, err);
+}
+
 int setup_join(struct installation *in, const struct token *token, struct err *err)
 {
     struct joiner j = {.in = in, .token = token};
+    bool resumed = in->resumed;
     int rc;
 
-    in->record.invitation = invitation_id(in, token);
-    if (!in->resumed && (check_first(&j, err) != 0 || installation_save(in, err) != 0)) {
+    in->record.invitation = in->invitation;
+    if (!resumed && begin(&j, err) != 0) {
         return err->code;
     }
+    if (in->options.dry_run) {
+        return 0;
+    }
     if (installation_key(in, &j.member, err) != 0 || admin_key(in, &j.admin, err) != 0 ||
-        (in->resumed && check(&j, err) != 0)) {
+        (resumed && check(&j, err) != 0)) {
         rc = err->code;
     } else {
         rc = enroll(&j, err);
@@ -268,19 +315,6 @@ int setup_join(struct installation *in, const struct token *token, struct err *e
     cert_free(j.member);
     cert_free(j.admin);
     return rc;
-}
-
-int setup_join_verify(struct installation *in, const struct token *token, struct err *err)
-{
-    if (strcmp(in->record.invitation, invitation_id(in, token)) != 0) {
-        return err_set(err, ERR_EXISTS,
-                       "%s already belongs to member %s, which joined with another "
-                       "token; nothing was changed, and this token was not used. To "
-                       "discard that member and its data, stop it, empty that directory "
-                       "and %s, delete %s, and repeat this command",
-                       in->trust_dir, in->record.name, in->data_dir, in->config_file);
-    }
-    return 0;
 }
 
 void setup_join_explain(struct installation *in)

@@ -14,10 +14,13 @@
 #include "base/mem.h"
 #include "base/small_file.h"
 #include "cli/files/folder_swap.h"
+#include "cli/lib/endpoint.h"
+#include "cli/setup/config_text.h"
 #include "cli/setup/service.h"
 #include "node/pki/trust_dir.h"
 
 #define FILE_BYTES_MAX (1 * MIB)
+#define BLOCKER        "interrupted-setup"
 
 /* SHA-256 of deploy/system/kvd.yaml in each version. Add a line when that file changes.
  */
@@ -66,25 +69,183 @@ static const char *scalar(struct installation *in, const char *value)
     return value;
 }
 
+/* Other options, such as backup-sync, would let a server run commands on this machine. */
+static bool is_shared(const Kvd__V1__Setting *setting)
+{
+    for (size_t i = 0; i < ARRAY_LEN(shared_options); i++) {
+        if (strcmp(setting->name, shared_options[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL if the file cannot be read. */
+static const char *read_text(struct installation *in, const char *path)
+{
+    struct buf text = BUF_INIT(FILE_BYTES_MAX);
+    const char *copy = NULL;
+
+    if (small_file_read(path, &text, NULL) == 0 && buf_append(&text, "", 1) == 0) {
+        copy = arena_text(&in->arena, (const char *)buf_slice(&text).ptr);
+    }
+    buf_close(&text);
+    return copy;
+}
+
 enum member_config_state member_config_state(struct installation *in)
 {
     const char *line =
         installation_printf(in, "\ntrust-dir: %s\n", scalar(in, in->trust_dir));
-    enum member_config_state state = MEMBER_CONFIG_OTHER;
-    struct buf text = BUF_INIT(FILE_BYTES_MAX);
+    const char *text;
 
     if (access(in->config_file, F_OK) != 0 && errno == ENOENT) {
         return MEMBER_CONFIG_REPLACEABLE;
     }
-    if (small_file_read(in->config_file, &text, NULL) == 0 && buf_len(&text) > 0) {
-        if (is_shipped(buf_slice(&text))) {
-            state = MEMBER_CONFIG_REPLACEABLE;
-        } else if (memmem(buf_slice(&text).ptr, buf_len(&text), line, strlen(line))) {
-            state = MEMBER_CONFIG_OURS;
+    text = read_text(in, in->config_file);
+    if (text != NULL && is_shipped(slice_str(text))) {
+        return MEMBER_CONFIG_REPLACEABLE;
+    }
+    if (text == NULL || strstr(text, line) == NULL) {
+        return MEMBER_CONFIG_OTHER;
+    }
+    return config_text_find(text, BLOCKER).len > 0 ? MEMBER_CONFIG_BLOCKED
+                                                   : MEMBER_CONFIG_OURS;
+}
+
+/* ---- a former member's file ---- */
+
+int member_config_find_data(struct installation *in, struct err *err)
+{
+    const char *text = read_text(in, in->config_file);
+    const char *dir = text ? config_text_value(text, "data-dir", &in->arena) : "";
+
+    if (dir[0] != '/') {
+        return err_set(err, ERR_INVALID,
+                       "%s needs a line with data-dir and an absolute path; nothing was "
+                       "changed",
+                       in->config_file);
+    }
+    in->data_dir = dir;
+    return 0;
+}
+
+/* NULL if kvd init and kvd join have not configured a member here. */
+static const char *read_former(struct installation *in)
+{
+    enum member_config_state state = member_config_state(in);
+
+    if (state == MEMBER_CONFIG_BLOCKED) {
+        return read_text(in, installation_printf(in, "%s/" FORMER_CONFIG, in->trust_dir));
+    }
+    return state == MEMBER_CONFIG_OURS ? read_text(in, in->config_file) : NULL;
+}
+
+/* The first https URL of an option. */
+static bool recall_url(struct installation *in, const char *text, const char *option,
+                       const char **host, int64_t *port)
+{
+    struct slice entry = config_text_find(text, option);
+    const char *url = entry.len > 0 ? memmem(entry.ptr, entry.len, "https://", 8) : NULL;
+    struct endpoint parsed;
+    size_t len = url != NULL ? strcspn(url, " ,\"'\r\n") : 0;
+
+    if (len == 0) {
+        return false;
+    }
+    len -= url[len - 1] == ']';
+    if (endpoint_parse(installation_printf(in, "%.*s", (int)len, url), &parsed, NULL) !=
+        0) {
+        return false;
+    }
+    *host = arena_text(&in->arena, parsed.host);
+    *port = strtol(parsed.port, NULL, 10);
+    return cert_host_valid(*host);
+}
+
+void member_config_recall(struct installation *in)
+{
+    const char *text = read_former(in);
+    struct setup_options *o = &in->options;
+    const char *address, *listen, *name;
+    int64_t peer_port, client_port;
+
+    if (text == NULL) {
+        return;
+    }
+    name = config_text_value(text, "name", &in->arena);
+    if (o->name == NULL && member_name_valid(name)) {
+        o->name = name;
+    }
+    if (!recall_url(in, text, "initial-advertise-peer-urls", &address, &peer_port) ||
+        !recall_url(in, text, "listen-client-urls", &listen, &client_port)) {
+        return;
+    }
+    if (o->address == NULL) {
+        o->address = address;
+    }
+    if (o->listen == NULL && strcmp(o->address, address) == 0) {
+        o->listen = listen;
+    }
+    if (o->client_port == 0) {
+        o->client_port = client_port;
+    }
+    if (o->peer_port == 0 && o->client_port == client_port) {
+        o->peer_port = peer_port;
+    }
+}
+
+int member_config_save(struct installation *in, const char *dir, struct err *err)
+{
+    const char *text = read_former(in);
+
+    return text != NULL ? trust_dir_put(dir, FORMER_CONFIG, slice_str(text), err) : 0;
+}
+
+/* A missing file would not do: a package upgrade would install the default one. */
+int member_config_block(struct installation *in, struct err *err)
+{
+    const char *text = installation_printf(
+        in,
+        "# The first option is invalid on purpose, so that the member cannot "
+        "start.\n" BLOCKER ": repeat kvd %s\ndata-dir: %s\ntrust-dir: %s\n",
+        in->command, scalar(in, in->data_dir), scalar(in, in->trust_dir));
+
+    return file_replace(in->config_file, text, 0644, err);
+}
+
+/* Updates the former member's file from a generated one. A list of URLs stays if it has
+ * the generated URL. */
+static const char *keep_edits(struct installation *in, const char *former,
+                              const char *generated,
+                              const struct member_config_cluster *cluster)
+{
+    static const char *const identity[] = {"name", "rejoin", "initial-cluster",
+                                           "initial-cluster-token"};
+    static const char *const urls[] = {"listen-client-urls", "advertise-client-urls",
+                                       "listen-peer-urls", "initial-advertise-peer-urls"};
+    struct arena *arena = &in->arena;
+
+    for (size_t i = 0; i < ARRAY_LEN(identity); i++) {
+        former = config_text_copy(former, generated, identity[i], arena);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(urls); i++) {
+        struct slice entry = config_text_find(former, urls[i]);
+        const char *url = config_text_value(generated, urls[i], arena);
+        const char *at =
+            entry.len ? memmem(entry.ptr, entry.len, url, strlen(url)) : NULL;
+
+        if (at == NULL || isdigit((unsigned char)at[strlen(url)])) {
+            former = config_text_copy(former, generated, urls[i], arena);
         }
     }
-    buf_close(&text);
-    return state;
+    for (size_t i = 0; i < cluster->n_settings; i++) {
+        if (is_shared(cluster->settings[i])) {
+            former =
+                config_text_copy(former, generated, cluster->settings[i]->name, arena);
+        }
+    }
+    return former;
 }
 
 /* ---- the text ---- */
@@ -117,15 +278,12 @@ static void write_member(struct installation *in, FILE *out)
     write_url(in, out, "initial-advertise-peer-urls", r->address, r->peer_port);
 }
 
-/* Other options, such as backup-sync, would let a server run commands on this machine. */
 static void write_setting(struct installation *in, FILE *out,
                           const Kvd__V1__Setting *setting)
 {
-    for (size_t i = 0; i < ARRAY_LEN(shared_options); i++) {
-        if (strcmp(setting->name, shared_options[i]) == 0) {
-            fprintf(out, "%s: %s\n", setting->name, scalar(in, setting->value));
-            return;
-        }
+    if (is_shared(setting)) {
+        fprintf(out, "%s: %s\n", setting->name, scalar(in, setting->value));
+        return;
     }
     fprintf(stderr, "warning: the cluster's option %s was not copied\n",
             scalar(in, setting->name));
@@ -229,14 +387,22 @@ int member_config_install(struct installation *in,
     const char *draft = installation_printf(in, "%s.new", in->config_file);
     const char *check[] = {in->server, "--check-config", "--config-file", draft, NULL};
     const char *bootstrap[] = {in->server, "bootstrap", "--config-file", draft, NULL};
-    char *text = NULL;
-    int rc = render(in, cluster, &text, err);
+    const char *saved = installation_printf(in, "%s/" FORMER_CONFIG, in->trust_dir);
+    const char *former = read_text(in, saved);
+    char *generated = NULL;
+    const char *text;
+    int rc = render(in, cluster, &generated, err);
 
-    if (rc == 0) {
-        rc = file_replace(draft, text, 0644, err);
+    if (rc != 0) {
+        return rc;
     }
+    text = former != NULL ? keep_edits(in, former, generated, cluster) : generated;
+    rc = file_replace(draft, text, 0644, err);
     if (rc == 0) {
         rc = service_run_kvd(in, check, err);
+        if (rc != 0 && former != NULL) {
+            err_prefix(err, rc, "correct %s, and repeat this command", saved);
+        }
     }
     if (rc == 0 && cluster->bootstrap &&
         !installation_has(in, in->data_dir, "IDENTITY")) {
@@ -246,6 +412,6 @@ int member_config_install(struct installation *in,
     if (rc == 0) {
         rc = file_replace(in->config_file, text, 0644, err);
     }
-    free(text);
+    free(generated);
     return rc;
 }

@@ -7,10 +7,23 @@
 enum member_config_state {
     MEMBER_CONFIG_REPLACEABLE, /* absent, or exactly as a kvd version shipped it */
     MEMBER_CONFIG_OURS,        /* written by these commands, and possibly edited since */
+    MEMBER_CONFIG_BLOCKED,     /* by member_config_block */
     MEMBER_CONFIG_OTHER,
 };
 
 enum member_config_state member_config_state(struct installation *in);
+
+/* Follows an edited data-dir. */
+int member_config_find_data(struct installation *in, struct err *err);
+
+/* Makes a former member's name, address and ports the defaults of the options. */
+void member_config_recall(struct installation *in);
+
+/* Saves a file of ours in `dir`, and replaces it with one that kvd rejects. Once the copy
+ * is in the trust directory, member_config_install keeps the operator's edits. */
+#define FORMER_CONFIG "former-kvd.yaml"
+int member_config_save(struct installation *in, const char *dir, struct err *err);
+int member_config_block(struct installation *in, struct err *err);
 
 struct member_config_cluster {
     const char *const *members; /* NAME=URL, including this member */

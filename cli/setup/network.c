@@ -369,6 +369,19 @@ int network_check_ports(struct installation *in, struct err *err)
     return 0;
 }
 
+int64_t network_spare_port(void)
+{
+    struct sockaddr_in own = {0};
+    socklen_t len = sizeof(own);
+    int fd = listen_on("127.0.0.1", 0);
+
+    if (fd >= 0) {
+        (void)getsockname(fd, (struct sockaddr *)&own, &len);
+        close(fd);
+    }
+    return ntohs(own.sin_port);
+}
+
 static void *serve_probe(void *argument)
 {
     const struct network_probe *probe = argument;
@@ -451,6 +464,11 @@ static const char *reach(char *const *urls, size_t n)
         }
     }
     return why;
+}
+
+bool network_reaches(const char *url)
+{
+    return reach((char *const *)&url, 1) == NULL;
 }
 
 int network_check_members(struct installation *in, const Kvd__V1__JoinResponse *join,

@@ -19,6 +19,9 @@ int network_choose(struct installation *in, const char *endpoints, struct err *e
 /* Fails unless the member could listen on both ports. */
 int network_check_ports(struct installation *in, struct err *err);
 
+/* A port of 127.0.0.1 that was free a moment ago, or 0. */
+int64_t network_spare_port(void);
+
 /* Listens on the peer port, and sends random bytes to each connection. */
 struct network_probe {
     uint8_t bytes[PROBE_SIZE];
@@ -29,6 +32,9 @@ struct network_probe {
 int network_probe_start(struct installation *in, struct network_probe *probe,
                         struct err *err);
 void network_probe_stop(struct network_probe *probe);
+
+/* Whether the URL accepts a TCP connection. */
+bool network_reaches(const char *url);
 
 /* Fails if this machine reaches a member's client port but not its peer port, or no peer
  * port at all. Warns of members that appear to be down. */

@@ -33,6 +33,16 @@ static void drop_server_variables(void)
     *kept = NULL;
 }
 
+static bool drop_root(const struct installation *in)
+{
+    const struct passwd *user = getpwuid(in->uid);
+
+    return chdir("/") == 0 &&
+           (user != NULL ? initgroups(user->pw_name, in->gid) : setgroups(0, NULL)) ==
+               0 &&
+           setgid(in->gid) == 0 && setuid(in->uid) == 0;
+}
+
 static void become(const struct installation *in, const char *const *argv, bool is_kvd,
                    int output)
 {
@@ -42,9 +52,7 @@ static void become(const struct installation *in, const char *const *argv, bool 
     if (!is_kvd) {
         close(in->lock); /* systemctl can wait for long */
     }
-    if (!is_kvd || !in->packaged ||
-        (chdir("/") == 0 && initgroups(in->user, in->gid) == 0 && setgid(in->gid) == 0 &&
-         setuid(in->uid) == 0)) {
+    if (!is_kvd || !in->sets_owner || drop_root(in)) {
         execvp(argv[0], (char *const *)argv);
     }
     dprintf(STDERR_FILENO, "%s", strerror(errno));
@@ -148,13 +156,13 @@ int service_locate(struct installation *in, struct err *err)
                        "install the kvd package, " USE_DIR);
     }
     in->config_file = word_after(in, output, " --config-file ");
-    in->user = word_after(in, output, "User=");
-    user = getpwnam(in->user);
+    user = getpwnam(word_after(in, output, "User="));
     if (in->config_file[0] != '/' || user == NULL) {
         return err_set(err, ERR_INVALID,
                        UNIT " needs an existing User and --config-file FILE, as in the "
                             "kvd package; correct that, " USE_DIR);
     }
+    in->sets_owner = true;
     in->uid = user->pw_uid;
     in->gid = user->pw_gid;
     in->data_dir = "/var/lib/kvd";
@@ -170,6 +178,26 @@ static bool has_failed(const struct installation *in)
 
     return systemctl(in, "show", "--property=SubState", output, NULL) == 0 &&
            (strstr(output, "=failed") != NULL || strstr(output, "=auto-restart") != NULL);
+}
+
+int service_stop(struct installation *in, struct err *err)
+{
+    char output[OUTPUT_MAX];
+
+    in->stopped = systemctl(in, "show", "--property=SubState", output, NULL) == 0 &&
+                  strstr(output, "=dead") == NULL && strstr(output, "=failed") == NULL;
+    return systemctl(in, "stop", "--quiet", output, err);
+}
+
+void service_resume(struct installation *in)
+{
+    char output[OUTPUT_MAX];
+    struct err err;
+
+    if (in->stopped && systemctl(in, "start", "--no-block", output, &err) != 0) {
+        fprintf(stderr, "warning: the member remains stopped: %s\n", err.text);
+    }
+    in->stopped = false;
 }
 
 int service_start(struct installation *in, struct err *err)

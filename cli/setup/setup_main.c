@@ -1,6 +1,7 @@
 #include "cli/setup_main.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,12 +9,15 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/help.h"
+#include "cli/history/moment.h"
 #include "cli/print/fill.h"
 #include "cli/secret.h"
 #include "cli/setup/admin.h"
 #include "cli/setup/commands.h"
 #include "cli/setup/network.h"
+#include "cli/setup/replacement.h"
 #include "cli/setup/service.h"
 #include "cli/setup/trust_owner.h"
 
@@ -22,7 +26,8 @@
 
 #define AT(field) offsetof(struct setup_options, field)
 
-/* The last one is for init only. */
+#define N_INIT_SPECS 9 /* the last ones, which kvd join does not have */
+
 static const struct option_spec specs[] = {
     {"address", 0, OPTION_TEXT, AT(address), "HOST[:PORT]",
      "IP address or host name at which clients and members reach this machine; PORT is "
@@ -39,10 +44,32 @@ static const struct option_spec specs[] = {
      "local address to listen on if it differs from --address, as behind NAT"},
     {"timeout", 0, OPTION_DURATION, AT(timeout_ms), "TIME",
      "maximum time to wait for the member to become ready (default: 5m)"},
+    {"dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
+     "run the checks, print what would happen, and change nothing"},
+    {"force", 0, OPTION_FLAG, AT(force), NULL,
+     "continue although a quorum or a better survivor of the old cluster answers, or a "
+     "newer CA than --ca-key is known"},
     {"help", 'h', OPTION_FLAG, AT(help), NULL, "print this help and exit"},
     {"cert-lifetime", 0, OPTION_DURATION, AT(lifetime_ms), "TIME",
      "lifetime of the certificates of members and users, which are renewed "
      "automatically (default: 8760h)"},
+    {"from", 0, OPTION_TEXT, AT(from), "BACKUPS",
+     "restore a snapshot file, or a directory with the backups of one or more members"},
+    {"at", 0, OPTION_TEXT, AT(at), "TIME",
+     "with --from: restore the state at this time, such as 2h (ago) or \"2026-12-18 "
+     "15:30\" (default: the latest)"},
+    {"rev", 0, OPTION_NUMBER, AT(revision), "N", "with --from: restore this revision"},
+    {"pipe", 0, OPTION_TEXT, AT(pipe), "COMMAND",
+     "with --from: pipe each file through this shell command, for example to decrypt it"},
+    {"allow-gap", 0, OPTION_FLAG, AT(allow_gap), NULL,
+     "with --from: accept an older state if archive files are missing or damaged"},
+    {"from-survivor", 0, OPTION_FLAG, AT(from_survivor), NULL,
+     "after quorum loss, create the cluster from this member's data"},
+    {"ca-key", 0, OPTION_TEXT, AT(ca_key), "FILE",
+     "in a recovery: the saved ca.key, so that clients keep their certificates (default: "
+     "that of the trust directory, or a new CA)"},
+    {"past", 0, OPTION_NUMBER, AT(past), "N",
+     "in a recovery: the highest revision or fencing token known to have been issued"},
 };
 
 static const char init_help[] =
@@ -51,7 +78,11 @@ static const char init_help[] =
     "Creates a CA, a kvd.yaml with mutual TLS, authentication and daily\n"
     "backups, and an administrator's context for kvctl. Prints two commands\n"
     "that add further members. The default address is that of the default\n"
-    "route.\n\n";
+    "route.\n\n"
+    "With --from or --from-survivor, the cluster starts with recovered data.\n"
+    "The command verifies that data first, refuses if a quorum of the old\n"
+    "cluster answers, and reports what was lost. It keeps this member's\n"
+    "settings, and moves its old files to a replaced-until-* subdirectory.\n\n";
 
 static const char join_help[] =
     "kvd join: add this machine to a cluster\n\n"
@@ -61,14 +92,17 @@ static const char join_help[] =
     "command checks the token, the clock and the network in both directions\n"
     "before it adds the member. It then writes kvd.yaml and an administrator's\n"
     "context for kvctl. The default address is the one that reaches the\n"
-    "cluster.\n\n";
+    "cluster.\n\n"
+    "On a former member, it keeps the settings and moves the old files to a\n"
+    "replaced-until-* subdirectory. It refuses if that member still belongs to\n"
+    "a cluster with a quorum, unless the token replaces it.\n\n";
 
 static const char common_help[] =
     "Without --dir, the command needs root and the packaged systemd unit,\n"
-    "which it enables and starts. With --dir, start the member with\n"
-    "kvd --config-file DIR/kvd.yaml.\n\n"
-    "If the command is interrupted, repeat it. It never overwrites a member,\n"
-    "data or a modified kvd.yaml. The exit code is 2 for an invalid command\n"
+    "which it stops, enables and starts. With --dir, stop a former member\n"
+    "yourself, and start the new one with kvd --config-file DIR/kvd.yaml.\n\n"
+    "If the command is interrupted, repeat it. It never deletes data or\n"
+    "overwrites a kvd.yaml of yours. The exit code is 2 for an invalid command\n"
     "line and 1 for other failures.\n\n"
     "Options:\n";
 
@@ -79,7 +113,61 @@ static bool is_init(const struct installation *in)
 
 static size_t count_specs(const struct installation *in)
 {
-    return ARRAY_LEN(specs) - (is_init(in) ? 0 : 1);
+    return ARRAY_LEN(specs) - (is_init(in) ? 0 : N_INIT_SPECS);
+}
+
+static const char *find_recovery_fault(const struct installation *in)
+{
+    const struct setup_options *o = &in->options;
+    bool recovers = o->from != NULL || o->from_survivor;
+
+    if (o->from != NULL && (o->from_survivor || o->from[0] == '\0')) {
+        return "specify either --from with a path, or --from-survivor";
+    }
+    if (o->from == NULL && (o->at || o->revision != 0 || o->pipe || o->allow_gap)) {
+        return "--at, --rev, --pipe and --allow-gap need --from";
+    }
+    if (o->at != NULL && o->revision != 0) {
+        return "specify either --at or --rev, not both";
+    }
+    if (o->revision < 0 || o->past < 0) {
+        return "--rev and --past must not be negative";
+    }
+    if (is_init(in) && !recovers && (o->ca_key != NULL || o->past != 0 || o->force)) {
+        return "--ca-key, --past and --force need --from or --from-survivor";
+    }
+    return NULL;
+}
+
+/* The options that a repeated recovery must repeat. */
+static int describe_source(struct installation *in, struct err *err)
+{
+    const struct setup_options *o = &in->options;
+    const char *const given[][2] = {
+        {"from", o->from},
+        {"at", o->at},
+        {"rev", o->revision ? installation_printf(in, "%" PRId64, o->revision) : NULL},
+        {"past", o->past ? installation_printf(in, "%" PRId64, o->past) : NULL},
+        {"ca-key", o->ca_key}};
+    int64_t at_ms;
+
+    if (find_recovery_fault(in) != NULL) {
+        return err_set(err, ERR_INVALID, "%s", find_recovery_fault(in));
+    }
+    if (o->at != NULL && moment_parse(o->at, moment_now_ms(), &at_ms, err) != 0) {
+        return err_prefix(err, err->code, "--at");
+    }
+    in->source = o->from_survivor ? " --from-survivor" : "";
+    for (size_t i = 0; i < ARRAY_LEN(given); i++) {
+        if (given[i][1] != NULL) {
+            in->source = installation_printf(in, "%s --%s %s", in->source, given[i][0],
+                                             installation_quote(in, given[i][1]));
+        }
+    }
+    if (!utf8_valid(slice_str(in->source))) {
+        return err_set(err, ERR_INVALID, "--from and --ca-key must be UTF-8 paths");
+    }
+    return 0;
 }
 
 static int check_options(struct installation *in, size_t n_args, struct err *err)
@@ -104,7 +192,7 @@ static int check_options(struct installation *in, size_t n_args, struct err *err
     if (o->timeout_ms <= 0) {
         return err_set(err, ERR_INVALID, "--timeout must be positive");
     }
-    return network_parse_options(in, err);
+    return describe_source(in, err) != 0 ? err->code : network_parse_options(in, err);
 }
 
 /* In the options, 0 stands for an absent value. */
@@ -119,7 +207,8 @@ static int check_numbers(const struct installation *in, uint64_t given, struct e
             continue;
         }
         if ((at == AT(client_port) && o->client_port == 0) ||
-            (at == AT(peer_port) && o->peer_port == 0)) {
+            (at == AT(peer_port) && o->peer_port == 0) ||
+            (at == AT(revision) && o->revision == 0)) {
             return err_set(err, ERR_INVALID, "--%s must not be 0", specs[i].name);
         }
         if (at == AT(lifetime_ms) && (o->lifetime_ms / 1000 < LIMIT_LIFETIME_MIN_S ||
@@ -136,6 +225,10 @@ static void print_result(struct installation *in)
     const struct setup_record *r = &in->record;
     const char *url = installation_url(in, r->address, r->client_port);
 
+    if (!r->done) {
+        fputs(r->report, stdout);
+        replacement_explain(in);
+    }
     if (r->done) {
         printf("Member %s is already set up in %s; nothing was changed.\n", r->name,
                in->config_file);
@@ -151,25 +244,51 @@ static void print_result(struct installation *in)
     admin_explain(in);
 }
 
+static void print_plan(struct installation *in)
+{
+    const struct setup_record *r = &in->record;
+
+    if (r->done) {
+        printf("Member %s is already set up in %s.\n", r->name, in->config_file);
+    } else if (in->resumed) {
+        printf("%sWould complete the interrupted setup of member %s.\n", r->report,
+               r->name);
+    } else {
+        printf("%sWould %sset up member %s for %s.\n", r->report,
+               in->replaces ? "set aside the files of any former member, and " : "",
+               r->name, installation_url(in, r->address, r->client_port));
+    }
+    puts("This was a dry run; nothing was changed.");
+}
+
 static int set_up(struct installation *in, const struct token *token, struct err *err)
 {
+    in->invitation = is_init(in) ? "" : setup_invitation_id(in, token);
     if (installation_open(in, err) != 0 || admin_open(in, err) != 0) {
         return err->code;
     }
     if (!in->resumed) {
-        in->record.command = in->command;
         in->record.name =
             in->options.name ? in->options.name : installation_host_name(in);
     }
     if (in->configured) {
-        return is_init(in) ? setup_init_verify(in, err)
-                           : setup_join_verify(in, token, err);
+        return is_init(in) ? setup_init_verify(in, err) : 0;
     }
-    return is_init(in) ? setup_init(in, err) : setup_join(in, token, err);
+    if (!is_init(in)) {
+        return setup_join(in, token, err);
+    }
+    if (in->replaces && setup_recover(in, err) != 0) {
+        return err->code;
+    }
+    return in->replaces && in->options.dry_run ? 0 : setup_init(in, err);
 }
 
 static int finish(struct installation *in, struct err *err)
 {
+    if (in->options.dry_run) {
+        print_plan(in);
+        return 0;
+    }
     if (in->packaged && !in->record.done && service_start(in, err) != 0) {
         return err->code;
     }
@@ -240,7 +359,8 @@ int setup_main(const char **words, size_t n)
     struct installation in = {.server = words[0],
                               .command = strcmp(words[1], "init") == 0 ? "init" : "join",
                               .options.timeout_ms = TIMEOUT_MS,
-                              .lock = -1};
+                              .lock = -1,
+                              .data_lock = -1};
     struct err err = {0};
     int code;
 
@@ -249,6 +369,7 @@ int setup_main(const char **words, size_t n)
     trust_owner_keep();
     arena_init(&in.arena, 256 * MIB);
     code = run(&in, words + 2, n - 2, &err);
+    replacement_close(&in);
     if (code != EXIT_SUCCESS) {
         secret_redact(err.text);
         fprintf(stderr, "kvd %s: %s\n", in.command, err.text);

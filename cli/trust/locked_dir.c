@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/files/file_replace.h"
+#include "cli/files/links.h"
 
 #define PART          ".part"
 #define LOCK_TRIES    500
@@ -208,6 +210,7 @@ int locked_dir_put(const struct locked_dir *dir, const char *name, const char *t
     int rc = 0;
     int fd;
 
+    link_warn_replaced(dir->fd, dir->path, name);
     unlinkat(dir->fd, PART, 0);
     fd = openat(dir->fd, PART, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -215,7 +218,7 @@ int locked_dir_put(const struct locked_dir *dir, const char *name, const char *t
     }
     if (dprintf(fd, "%s", text) < 0 || copy_attributes(dir, fd, name) != 0 ||
         fsync(fd) != 0 || renameat(dir->fd, PART, dir->fd, name) != 0 ||
-        (fsync(dir->fd) != 0 && errno != EINVAL)) {
+        file_sync_directory(dir->fd) != 0) {
         rc = cannot_write(dir, name, err);
         unlinkat(dir->fd, PART, 0);
     }

@@ -126,13 +126,14 @@ enum api_status kv_lock_list(struct kv *kv, const Kvd__V1__LockListRequest *req,
     struct reply reply = reply_for(arena);
     struct slice prefix = api_slice(req->prefix);
     struct slice after = api_slice(req->after);
+    bool resumes = after.len > 0 && slice_cmp(after, prefix) >= 0;
     size_t used = arena->used;
     size_t most = req->limit > 0 && req->limit < LIMIT_LOCK_LIST ? (size_t)req->limit
                                                                  : LIMIT_LOCK_LIST;
     Kvd__V1__LockListResponse *res =
         reply_message(&reply, &kvd__v1__lock_list_response__descriptor);
-    struct lock_line *line = slice_cmp(after, prefix) > 0 ? lock_line_after(kv, after)
-                                                          : lock_line_from(kv, prefix);
+    struct lock_line *line =
+        resumes ? lock_line_after(kv, after) : lock_line_from(kv, prefix);
 
     if (res != NULL) {
         res->locks = reply_alloc(&reply, most * sizeof(res->locks[0]));

@@ -251,7 +251,8 @@ static int complete(struct db_rewrite *rewrite, struct db_writer *writer)
 }
 
 /* Opens the new database as after a restart, and makes it durable. Reading the meta row
- * opens the WAL, on which the writer relies. */
+ * opens the WAL, on which the writer relies. SQLite usually syncs the file when it
+ * enables the WAL, but that depends on its build option SQLITE_DEFAULT_SYNCHRONOUS. */
 static int reopen(struct db_rewrite *rewrite)
 {
     struct disk *disk = rewrite->env->disk;

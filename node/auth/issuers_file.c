@@ -4,11 +4,11 @@
  * against this file's directory. */
 #include <stdlib.h>
 #include <string.h>
-#include <yaml.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/small_file.h"
+#include "base/yaml_input.h"
 #include "node/auth/issuers_private.h"
 
 struct reader {
@@ -285,12 +285,12 @@ static int parse_issuers(struct reader *reader, const yaml_node_t *root)
 static int read_text(struct reader *reader, struct slice text)
 {
     yaml_parser_t parser;
+    size_t line;
     int rc;
 
-    CHECK(yaml_parser_initialize(&parser) == 1);
-    /* libyaml aborts on the null pointer of an empty buffer. */
-    yaml_parser_set_input_string(&parser, text.len > 0 ? text.ptr : (const uint8_t *)"",
-                                 text.len);
+    if (yaml_input_open(&parser, text, &line, reader->err) != 0) {
+        return err_prefix(reader->err, ERR_INVALID, "%s:%zu", reader->path, line);
+    }
     if (yaml_parser_load(&parser, &reader->document) == 1) {
         const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
 

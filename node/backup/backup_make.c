@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv.h"
+#include "node/backup/backup_clock.h"
 #include "node/backup/backup_name.h"
 #include "node/backup/backup_write.h"
 #include "node/datadir/atomic_file.h"
@@ -38,14 +39,6 @@ struct job {
     uint64_t total;
     uint8_t *block;
 };
-
-static int64_t clock_ms(clockid_t clock)
-{
-    struct timespec now;
-
-    clock_gettime(clock, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
 
 /* ---- writing ---- */
 

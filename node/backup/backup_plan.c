@@ -435,6 +435,15 @@ int backup_plan_make(struct backup_plan *out, const char *path,
     return rc;
 }
 
+int backup_plan_within(struct backup_plan *out, struct backup_folder *folders, size_t n,
+                       const struct backup_goal *goal, struct err *err)
+{
+    const struct planner planner = {.goal = goal, .folders = folders, .n = n};
+
+    *out = (struct backup_plan){0};
+    return n > 0 ? plan_branch(&planner, folders, out, err) : 0;
+}
+
 void backup_plan_close(struct backup_plan *plan)
 {
     for (size_t i = 0; i < plan->n_archives; i++) {

@@ -44,6 +44,11 @@ struct backup_plan {
  * ERR_INVALID if the target is ambiguous. */
 int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err);
+
+/* Plans from directories that are known to hold the history of the first one. Leaves
+ * out->state NULL if they do not cover the target. ERR_INVALID: it is ambiguous. */
+int backup_plan_within(struct backup_plan *out, struct backup_folder *folders, size_t n,
+                       const struct backup_goal *goal, struct err *err);
 void backup_plan_close(struct backup_plan *plan);
 
 /* Formats a time in the local time zone, as --to-time accepts it. */

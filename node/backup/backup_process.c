@@ -33,6 +33,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/backup/backup_archiver.h"
+#include "node/backup/backup_clock.h"
 #include "node/backup/backup_link.h"
 #include "node/backup/backup_make.h"
 #include "node/backup/backup_prune.h"
@@ -90,14 +91,6 @@ struct process {
     bool retained_full;     /* --backup-keep was applied because the disk is full */
     bool stopping;
 };
-
-static int64_t clock_ms(clockid_t clock)
-{
-    struct timespec now;
-
-    clock_gettime(clock, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
 
 static const char *or_null(const char *text)
 {
@@ -753,6 +746,7 @@ int backup_process_run(void)
 {
     struct process *process = mem_zero(sizeof(*process));
     struct backup_setup *setup = &process->setup;
+    struct backup_summary *news = &process->report.news;
 
     if (recv(BACKUP_LINK, setup, sizeof(*setup), 0) != sizeof(*setup)) {
         fprintf(stderr, BACKUP_PROCESS
@@ -764,10 +758,11 @@ int backup_process_run(void)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGTERM, SIG_IGN); /* outlive the member, to archive its last entries */
     signal(SIGINT, SIG_IGN);
+    signal(SIGHUP, SIG_IGN); /* a reload may be sent to the whole service */
     log_setup(setup->log_level, setup->log_format);
     (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
     process->disk = disk_posix();
-    process->report.news.on = true;
+    news->on = true;
     process->space =
         (struct backup_space){.setup = setup, .reserve = &process->order.reserve};
     find_folder(process);
@@ -786,6 +781,7 @@ int backup_process_run(void)
         schedule_backup(process);
         retain_if_full(process);
         sync_off_site(process);
+        backup_coverage_refresh(news, process->folder, setup->pipe_back);
         send_report(process);
     }
     stop_child(process);

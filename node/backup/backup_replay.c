@@ -130,6 +130,9 @@ static int step(struct replayer *r, struct archive_reader *reader, struct err *e
         }
     }
     rc = check_order(r, reader, &entry, err);
+    if (rc == 0 && r->replay->visit != NULL) {
+        rc = r->replay->visit(r->replay->owner, &entry, r->reached, err);
+    }
     rc = rc == 0 ? apply(r, reader, &entry, err) : rc;
     return rc == 0 ? 1 : rc;
 }
@@ -216,7 +219,7 @@ static int open_archive(struct replayer *r, const char *path, struct err *err)
     }
     if (command != NULL && from >= 0) {
         close(from);
-        if (backup_pipe_close(&pipe, &why) != 0 && rc != 0) {
+        if (backup_pipe_close(&pipe, &why) != 0 && (rc == ERR_INVALID || rc == ERR_IO)) {
             *err = why; /* otherwise it failed only because we stopped reading */
         }
     }
@@ -253,7 +256,7 @@ static int check_goal(const struct replayer *r, struct err *err)
 
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err)
 {
-    struct replayer r = {.replay = replay, .kv = kv, .verified = true};
+    struct replayer r = {.replay = replay, .kv = kv, .verified = !replay->resumes};
     int rc = follows_history(&r) ? 0
                                  : err_set(err, ERR_CORRUPT,
                                            "the backup of revision %" PRId64

@@ -8,6 +8,7 @@
 #include "node/backup/backup_plan.h"
 
 struct kv;
+struct raftlog_entry;
 
 struct backup_replay {
     char *const *archives; /* paths, as in struct backup_plan */
@@ -20,6 +21,11 @@ struct backup_replay {
     uint64_t cluster;                /* expected cluster ID */
     bool trial;          /* pass the goal and continue to the next recorded state hash */
     const char **failed; /* receives the path of an unusable archive; may be NULL */
+    bool resumes; /* an earlier call left kv in a state that no hash has verified */
+    /* Called before each entry is applied; an error ends the replay. May be NULL. */
+    int (*visit)(void *owner, const struct raftlog_entry *entry, bool beyond_goal,
+                 struct err *err);
+    void *owner;
 };
 
 /* Verifies the state hash wherever the member recorded one. Returns ERR_INVALID, naming

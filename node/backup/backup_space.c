@@ -52,31 +52,49 @@ static int64_t database_bytes(const char *data_dir)
     return tally.bytes;
 }
 
-/* Free space beyond the member's reserve. A rewrite or snapshot in progress uses that
- * reserve, so it must not look like a shortage. Such a file grows or disappears at any
- * moment, hence the larger of two measurements. */
-static int64_t measure_spare(const struct backup_space *space)
+/* A rewrite or snapshot in progress uses the reserve, so it must not look like a
+ * shortage. Such a file grows or disappears at any moment, hence the larger of two
+ * measurements. */
+int64_t backup_space_spare(const char *data_dir, const struct backup_reserve *reserve)
 {
-    const char *data_dir = space->setup->data_dir;
     struct disk *disk = disk_posix();
     int64_t used, available;
 
-    if (!is_shared(space)) {
-        return PLENTY;
-    }
     used = database_bytes(data_dir);
     available = disk->ops->space(disk, data_dir);
     used = i64_max(used, database_bytes(data_dir));
     if (available < 0) {
         return PLENTY;
     }
-    return available - space->reserve->free_bytes -
-           i64_max(space->reserve->databases_bytes - used, 0);
+    return available - reserve->free_bytes - i64_max(reserve->databases_bytes - used, 0);
+}
+
+static int64_t measure_spare(const struct backup_space *space)
+{
+    return is_shared(space) ? backup_space_spare(space->setup->data_dir, space->reserve)
+                            : PLENTY;
 }
 
 static int64_t spare(const struct backup_space *space)
 {
     return measure_spare(space) + (space->now_ms < space->unseen_ms ? space->unseen : 0);
+}
+
+/* The space that an online restore occupies, or has just freed. It comes back without
+ * help, so no backup is deleted for it. Measure it after the spare space. */
+static int64_t borrowed(struct backup_space *space)
+{
+    const char *data_dir = space->setup->data_dir;
+    int64_t bytes = backup_file_bytes(data_dir, DATADIR_REPLAY) +
+                    backup_file_bytes(data_dir, DATADIR_REPLAY "-wal");
+
+    if (bytes >= space->borrowed || space->now_ms >= space->borrowed_ms) {
+        space->borrowed = bytes;
+    }
+    if (bytes > 0) {
+        space->borrowed_ms = space->now_ms + UNSEEN_MS;
+    }
+    return space->borrowed;
 }
 
 /* ---- deleting ---- */
@@ -128,12 +146,18 @@ int backup_space_claim(struct backup_space *space, int64_t bytes, enum backup_cl
                        struct err *err)
 {
     int64_t missing = bytes - spare(space);
+    int64_t returning = missing > 0 ? borrowed(space) : 0;
 
+    missing -= returning;
     if (missing > 0 && space->setup->prune) {
         struct backup_prunable can = backup_prunable(space->folder);
         int64_t at_most = can.older + (scope == BACKUP_CLAIM_ARCHIVE ? can.archive : 0);
 
         missing = at_most >= missing ? prune(space, missing, scope) : missing - at_most;
+    }
+    if (missing <= 0 && missing + returning > 0) {
+        return err_set(err, ERR_FULL,
+                       "waiting for the disk space that kvctl recover is using");
     }
     return missing > 0 ? refuse(space, missing, err) : 0;
 }
@@ -143,6 +167,7 @@ int backup_space_release(struct backup_space *space, enum backup_claim scope,
 {
     int64_t missing = -spare(space);
 
+    missing -= borrowed(space);
     if (missing > 0 && space->setup->prune) {
         missing = prune(space, missing, scope);
     }
@@ -170,6 +195,7 @@ bool backup_space_wants_backup(struct backup_space *space)
     }
     space->check_ms = space->now_ms + CHECK_MS;
     left = spare(space);
+    left += borrowed(space);
     if (left >= cost + lead) {
         return false;
     }

@@ -15,18 +15,23 @@ struct backup_space {
     const struct backup_setup *setup;
     const struct backup_reserve *reserve; /* the member's latest */
     const char *folder;
-    uint64_t pruned;   /* backups that were deleted */
-    bool archive_cut;  /* the end of the archive was deleted; the owner clears this */
-    int64_t now_ms;    /* monotonic; the owner updates it */
-    int64_t unseen;    /* private, as all below: freed, but not yet reported as free */
-    int64_t unseen_ms; /* until when that counts */
-    int64_t check_ms;  /* next check for an early backup */
+    uint64_t pruned;     /* backups that were deleted */
+    bool archive_cut;    /* the end of the archive was deleted; the owner clears this */
+    int64_t now_ms;      /* monotonic; the owner updates it */
+    int64_t unseen;      /* private, as all below: freed, but not yet reported as free */
+    int64_t unseen_ms;   /* until when that counts */
+    int64_t check_ms;    /* next check for an early backup */
+    int64_t borrowed;    /* by an online restore */
+    int64_t borrowed_ms; /* until when that counts */
 };
 
 enum backup_claim {
     BACKUP_CLAIM_OLDER,   /* may delete all that precedes the newest snapshot */
     BACKUP_CLAIM_ARCHIVE, /* and the archive after it, which must not be in use */
 };
+
+/* The free space in the data directory beyond the member's reserve; can be negative. */
+int64_t backup_space_spare(const char *data_dir, const struct backup_reserve *reserve);
 
 /* Returns 0 if `bytes` can be written, or else ERR_FULL. Deletes files only if that makes
  * the claim succeed. */

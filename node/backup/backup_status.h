@@ -8,6 +8,7 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "node/backup/backup_coverage.h"
 #include "node/backup/backup_folder.h"
 
 enum backup_proof {
@@ -45,6 +46,7 @@ struct backup_summary {
     uint64_t failures;           /* of backups and archives */
     uint64_t pruned;             /* backups deleted early for disk space */
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
+    struct backup_coverage coverage;
 };
 
 /* One line in local time, such as "completed 02:14 today, 3.1 s, verified at revision

@@ -39,7 +39,7 @@ int backup_write_open(struct backup_write *write, const char *path, const char *
 {
     *write = (struct backup_write){
         .path = path, .part = mem_printf("%s.part", path), .out = -1};
-    write->file = open(write->part, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    write->file = open(write->part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (write->file < 0) {
         return fail(err, "make", write->part);
     }
@@ -138,6 +138,9 @@ static int sync_folder(const char *path)
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc = fd < 0 ? -1 : fsync(fd);
 
+    if (fd >= 0 && rc != 0 && (errno == EINVAL || errno == ENOTSUP || errno == ENOSYS)) {
+        rc = 0; /* some network file systems cannot sync a directory */
+    }
     if (fd >= 0) {
         close(fd);
     }

@@ -12,6 +12,7 @@
 
 #include "api/cluster_version.h"
 #include "base/check.h"
+#include "base/invisible.h"
 #include "base/mem.h"
 #include "node/config/config_check.h"
 #include "node/config/config_retention.h"
@@ -68,6 +69,18 @@ static int apply_option(struct config *config, const struct option *option,
     return rc != 0 ? err_prefix(err, rc, "%s=%s", setting->where, setting->text) : 0;
 }
 
+/* The text is kept as written, because a member or a path may already have that name. */
+static void note_invisible(struct setting *setting)
+{
+    uint32_t rune = setting->text != NULL ? invisible_find(slice_str(setting->text)) : 0;
+
+    if (rune != 0 && setting->notice == NULL) {
+        setting->notice =
+            mem_printf("the value contains the invisible character U+%04X%s",
+                       (unsigned)rune, rune == 0xa0 ? ", a no-break space" : "");
+    }
+}
+
 static int apply_all(struct config *config, struct err *err)
 {
     struct settings *settings = config->settings;
@@ -75,6 +88,7 @@ static int apply_all(struct config *config, struct err *err)
 
     settings_adapt_etcd(settings);
     for (size_t i = 0; i < options_count(); i++) {
+        note_invisible(&settings->items[i]);
         if (apply_option(config, options_at(i), &settings->items[i], &fault) != 0) {
             settings_fault(settings, &fault);
         }

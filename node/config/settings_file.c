@@ -9,12 +9,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <yaml.h>
 
 #include "base/buf.h"
 #include "base/buf_printf.h"
-#include "base/check.h"
 #include "base/mem.h"
+#include "base/yaml_input.h"
 #include "node/config/settings.h"
 
 struct yaml_file {
@@ -320,9 +319,12 @@ static bool read_text(struct yaml_file *file, struct slice text, struct err *err
     const yaml_node_t *root = NULL;
     yaml_parser_t parser;
     bool good = true;
+    size_t line;
 
-    CHECK(yaml_parser_initialize(&parser) == 1);
-    yaml_parser_set_input_string(&parser, text.ptr, text.len);
+    if (yaml_input_open(&parser, text, &line, err) != 0) {
+        err_prefix(err, ERR_INVALID, "%s:%zu", file->path, line);
+        return false;
+    }
     do {
         if (yaml_parser_load(&parser, &file->document) != 1) {
             explain(file, &parser, text, err);

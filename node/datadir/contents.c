@@ -26,7 +26,7 @@ static const char *const own_names[] = {
 };
 
 static const char *const databases[] = {DATADIR_COPY, (DATADIR_COPY "-backup"),
-                                        "restoring.db"};
+                                        (DATADIR_REPLAY), "restoring.db"};
 
 /* Each is followed by a number and ".db". */
 static const char *const numbered_databases[] = {"state-", "damaged-", "differs-"};

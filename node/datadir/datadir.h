@@ -21,6 +21,8 @@
 
 /* The copy of the state that other members fetch. */
 #define DATADIR_COPY "copy.db"
+/* The scratch database of an online restore. The next start removes it, like the copy. */
+#define DATADIR_REPLAY DATADIR_COPY "-replay"
 
 struct datadir {
     struct env *env;

@@ -35,7 +35,7 @@ static const struct {
      "%s belongs to a former member: %s. To add this machine again, run kvctl member add "
      "on another member, then start this one with --rejoin; otherwise remove the "
      "directory. If the cluster manages its certificates, use kvctl invite and kvd join "
-     "instead, after you empty the data and trust directories and delete kvd.yaml"},
+     "instead"},
     {ERR_CORRUPT, "diverged", DIVERGED_PREFIX,
      "%s holds another history than the cluster: %s. This happens when the other members "
      "were rolled back to an earlier state. Start this member with --rejoin (or restart "

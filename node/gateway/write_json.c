@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/utf8.h"
 #include "base/varint.h"
 
 #define DEPTH_MAX   (LIMIT_MESSAGE_DEPTH + 8) /* a reply wraps what was requested */
@@ -56,16 +57,30 @@ static void put_escaped(struct buf *out, struct slice text)
     size_t from = 0;
 
     for (size_t i = 0; i < text.len; i++) {
+        unsigned separator = utf8_separator(text, i);
         char code[8];
 
-        if (text.ptr[i] < 0x20 || text.ptr[i] == '"' || text.ptr[i] == '\\') {
+        if (separator != 0 || text.ptr[i] < 0x20 || text.ptr[i] == '"' ||
+            text.ptr[i] == '\\') {
             put(out, text.ptr + from, i - from);
-            snprintf(code, sizeof(code), "\\u%04x", text.ptr[i]);
+            snprintf(code, sizeof(code), "\\u%04x",
+                     separator != 0 ? separator : text.ptr[i]);
             put_str(out, code);
+            i += separator != 0 ? utf8_separator_len(separator) - 1 : 0;
             from = i + 1;
         }
     }
     put(out, text.ptr + from, text.len - from);
+}
+
+/* Omits the end of a part of a string if it may begin a line separator. */
+static size_t escapable_len(struct slice part)
+{
+    if (part.len >= 2 && part.ptr[part.len - 2] == 0xe2) {
+        return part.len - 2;
+    }
+    return part.len - (part.len >= 1 && (part.ptr[part.len - 1] == 0xc2 ||
+                                         part.ptr[part.len - 1] == 0xe2));
 }
 
 static void put_base64(struct buf *out, struct slice bytes)
@@ -217,6 +232,9 @@ static enum step convert_run(struct json_writer *w, struct slice *bytes)
         return convert_packed(w, bytes);
     }
     part.len = part.len >= left ? left : part.len / 3 * 3;
+    if (part.len < left && w->run != NULL && w->run->type == PROTOBUF_C_TYPE_STRING) {
+        part.len = escapable_len(part);
+    }
     if (part.len == 0) {
         return STEP_NEEDS_INPUT;
     }

@@ -6,9 +6,44 @@
 
 #define FRESH_MS 10000 /* members send them every second */
 
-void vitals_get_own(const struct node *node, Kvd__Peer__Vitals *out)
+static void begin_restorable(struct vitals_message *out, bool unknown, bool needs_key)
+{
+    kvd__v1__restorable__init(&out->restorable);
+    out->restorable.spans = out->pointers;
+    out->restorable.unknown = unknown;
+    out->restorable.needs_key = needs_key;
+    out->message.restorable = &out->restorable;
+}
+
+static void add_span(struct vitals_message *out, struct backup_period period)
+{
+    Kvd__V1__RestorableSpan *span = &out->spans[out->restorable.n_spans];
+
+    kvd__v1__restorable_span__init(span);
+    span->from_ms = period.from_ms;
+    span->to_ms = period.to_ms;
+    span->from_revision = period.from_revision;
+    span->to_revision = period.to_revision;
+    out->pointers[out->restorable.n_spans++] = span;
+}
+
+static void copy_restorable(struct vitals_message *out, const Kvd__V1__Restorable *from)
+{
+    begin_restorable(out, from->unknown, from->needs_key);
+    for (size_t i = 0; i < from->n_spans && i < BACKUP_PERIODS_MAX; i++) {
+        const Kvd__V1__RestorableSpan *span = from->spans[i];
+
+        add_span(out, (struct backup_period){.from_ms = span->from_ms,
+                                             .to_ms = span->to_ms,
+                                             .from_revision = span->from_revision,
+                                             .to_revision = span->to_revision});
+    }
+}
+
+void vitals_get_own(const struct node *node, struct vitals_message *own)
 {
     const struct backup_summary *news = &node->backups.news;
+    Kvd__Peer__Vitals *out = &own->message;
 
     kvd__peer__vitals__init(out);
     out->disk_free_bytes = node->disk_health.space;
@@ -23,12 +58,18 @@ void vitals_get_own(const struct node *node, Kvd__Peer__Vitals *out)
     out->backup_ms = news->newest.taken_ms;
     out->backup_fails = news->on && (news->late || news->trouble[0] != '\0');
     out->backup_gap = news->gap.first != 0;
+    if (news->on) {
+        begin_restorable(own, !news->coverage.known, news->coverage.needs_key);
+        for (size_t i = 0; i < news->coverage.n; i++) {
+            add_span(own, news->coverage.periods[i]);
+        }
+    }
 }
 
 void vitals_heard(struct node *node, uint64_t from, const Kvd__Peer__Vitals *message)
 {
     const struct member *member = membership_find(&node->members, from);
-    Kvd__Peer__Vitals *kept;
+    struct vitals_message *kept;
 
     if (member == NULL) {
         return;
@@ -36,10 +77,13 @@ void vitals_heard(struct node *node, uint64_t from, const Kvd__Peer__Vitals *mes
     node->vitals.peers[member->place].member = message != NULL ? from : 0;
     if (message != NULL) {
         node->vitals.peers[member->place].heard_ms = env_mono_ms(node->env);
-        kept = &node->vitals.peers[member->place].message;
-        *kept = *message;
-        kept->base.n_unknown_fields = 0; /* they are in the frame's memory */
-        kept->base.unknown_fields = NULL;
+        kept = &node->vitals.peers[member->place].kept;
+        kept->message = *message;
+        kept->message.base.n_unknown_fields = 0; /* they are in the frame's memory */
+        kept->message.base.unknown_fields = NULL;
+        if (message->restorable != NULL) {
+            copy_restorable(kept, message->restorable);
+        }
     }
 }
 
@@ -49,6 +93,6 @@ const Kvd__Peer__Vitals *vitals_find(const struct node *node, const struct membe
 
     return node->vitals.peers[slot].member == member->id &&
                    env_mono_ms(node->env) - node->vitals.peers[slot].heard_ms < FRESH_MS
-               ? &node->vitals.peers[slot].message
+               ? &node->vitals.peers[slot].kept.message
                : NULL;
 }

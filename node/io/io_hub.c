@@ -1,4 +1,5 @@
-/* Only listening can fail. */
+/* Turns calls on a stream into commands for the I/O thread that has its socket, and that
+ * worker's events into events of the stream. Only listening can fail. */
 #include "node/io/io_hub.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #include "base/mem.h"
 #include "node/io/io_worker.h"
 
-struct lane {
+struct worker {
     struct io_channel channel;
     size_t n_streams; /* that are not released yet */
 };
@@ -21,9 +22,9 @@ struct io_hub {
     const struct io_hub_hooks *hooks;
     void *owner;
     struct io_calls calls;
-    size_t next; /* the lane that wins a tie */
-    size_t n_lanes;
-    struct lane lanes[];
+    size_t next; /* the worker that wins a tie */
+    size_t n_workers;
+    struct worker workers[];
 };
 
 struct listener {
@@ -38,7 +39,7 @@ struct stream {
     struct io_hub *hub;
     struct stream *below; /* until it is attached */
     enum net_security security;
-    struct lane *lane;
+    struct worker *worker;
     struct io_conn *far;
     intptr_t socket;
     const struct stream_events *events; /* NULL once it is closed */
@@ -59,20 +60,20 @@ struct stream {
 
 static void command(struct stream *s, enum io_command kind, const void *bytes, size_t len)
 {
-    uint8_t *room = io_queue_add(&s->lane->channel.commands, s->far, kind, len);
+    uint8_t *room = io_queue_add(&s->worker->channel.commands, s->far, kind, len);
 
     if (len > 0) {
         memcpy(room, bytes, len);
     }
 }
 
-static struct lane *choose_lane(struct io_hub *hub)
+static struct worker *choose_worker(struct io_hub *hub)
 {
-    struct lane *best = &hub->lanes[hub->next];
+    struct worker *best = &hub->workers[hub->next];
 
-    hub->next = (hub->next + 1) % hub->n_lanes;
-    for (size_t i = 0; i < hub->n_lanes; i++) {
-        best = hub->lanes[i].n_streams < best->n_streams ? &hub->lanes[i] : best;
+    hub->next = (hub->next + 1) % hub->n_workers;
+    for (size_t i = 0; i < hub->n_workers; i++) {
+        best = hub->workers[i].n_streams < best->n_streams ? &hub->workers[i] : best;
     }
     return best;
 }
@@ -90,8 +91,8 @@ static void stream_attach(struct stream *s, const struct stream_events *events,
     }
     open.socket = s->socket = hub->hooks->detach(hub->owner, s->below);
     s->below = NULL;
-    s->lane = choose_lane(hub);
-    s->lane->n_streams++;
+    s->worker = choose_worker(hub);
+    s->worker->n_streams++;
     s->far = io_conn_new();
     command(s, IO_OPEN, &open, sizeof(open));
 }
@@ -237,7 +238,7 @@ static void on_event(void *owner, struct io_message message, struct slice payloa
     }
     if (s->events == NULL) {
         if (message.kind == IO_RELEASED) {
-            s->lane->n_streams--;
+            s->worker->n_streams--;
             free(s->name);
             free(s);
         }
@@ -321,17 +322,17 @@ static const struct net_ops hub_ops = {
 struct io_hub *io_hub_open(struct net *below, size_t n_workers,
                            const struct io_hub_hooks *hooks, void *owner)
 {
-    struct io_hub *hub = mem_zero(sizeof(*hub) + n_workers * sizeof(hub->lanes[0]));
+    struct io_hub *hub = mem_zero(sizeof(*hub) + n_workers * sizeof(hub->workers[0]));
 
     CHECK(n_workers > 0);
     hub->net = (struct net){&hub_ops, below->n_streams_max};
     hub->below = below;
     hub->hooks = hooks;
     hub->owner = owner;
-    hub->n_lanes = n_workers;
+    hub->n_workers = n_workers;
     for (size_t i = 0; i < n_workers; i++) {
-        io_queue_init(&hub->lanes[i].channel.commands);
-        io_queue_init(&hub->lanes[i].channel.events);
+        io_queue_init(&hub->workers[i].channel.commands);
+        io_queue_init(&hub->workers[i].channel.events);
     }
     return hub;
 }
@@ -343,7 +344,7 @@ struct net *io_hub_net(struct io_hub *hub)
 
 struct io_channel *io_hub_channel(struct io_hub *hub, size_t worker)
 {
-    return &hub->lanes[worker].channel;
+    return &hub->workers[worker].channel;
 }
 
 struct io_calls *io_hub_calls(struct io_hub *hub)
@@ -353,15 +354,15 @@ struct io_calls *io_hub_calls(struct io_hub *hub)
 
 void io_hub_receive(struct io_hub *hub, size_t worker)
 {
-    io_queue_take(&hub->lanes[worker].channel.events, on_event, NULL);
+    io_queue_take(&hub->workers[worker].channel.events, on_event, NULL);
 }
 
 bool io_hub_flush(struct io_hub *hub, size_t min_bytes)
 {
     bool flushed = false;
 
-    for (size_t i = 0; i < hub->n_lanes; i++) {
-        struct io_queue *commands = &hub->lanes[i].channel.commands;
+    for (size_t i = 0; i < hub->n_workers; i++) {
+        struct io_queue *commands = &hub->workers[i].channel.commands;
         size_t drafted = io_queue_drafted(commands);
 
         if (drafted > 0 && drafted >= min_bytes) {
@@ -378,11 +379,11 @@ void io_hub_close(struct io_hub *hub)
     if (hub == NULL) {
         return;
     }
-    for (size_t i = 0; i < hub->n_lanes; i++) {
+    for (size_t i = 0; i < hub->n_workers; i++) {
         io_hub_receive(hub, i);
-        CHECK(hub->lanes[i].n_streams == 0);
-        io_queue_close(&hub->lanes[i].channel.commands);
-        io_queue_close(&hub->lanes[i].channel.events);
+        CHECK(hub->workers[i].n_streams == 0);
+        io_queue_close(&hub->workers[i].channel.commands);
+        io_queue_close(&hub->workers[i].channel.events);
     }
     free(hub);
 }

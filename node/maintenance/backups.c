@@ -140,6 +140,7 @@ static void handle_exit(struct node *node, uint64_t now_ms)
     backups->link = NO_LINK;
     backups->pid = 0;
     backups->wants = 0;
+    backups->news.coverage = (struct backup_coverage){0};
 }
 
 /* ---- reports from the process ---- */
@@ -182,6 +183,7 @@ static void check_responsive(struct node *node, uint64_t now_ms)
     if (!backups->silent && now_ms >= backups->heard_ms + SILENT_MS) {
         backups->silent = true;
         backups->news.failures++;
+        backups->news.coverage = (struct backup_coverage){0};
         snprintf(backups->news.trouble, ERR_TEXT_MAX,
                  "%s is not responding: is a disk or a mount hanging?",
                  node->config->backup_dir);
@@ -279,7 +281,7 @@ static size_t count_unstarted(const struct kv *kv)
 /* Backups never make the disk count as full (disk_health.c). With --backup-prune they
  * also leave space for growth, and for a rewrite or a snapshot that is sent or received.
  */
-static struct backup_reserve reserve_of(const struct node *node)
+struct backup_reserve backups_reserve(const struct node *node)
 {
     const struct kv_stats *stats = &node->upkeep.stats;
     int64_t due = i64_max(stats->db_bytes_due, 0);
@@ -308,7 +310,7 @@ static void send_order(struct node *node, uint64_t now_ms, bool last)
         .mark = {.index = kv_applied_index(node->kv),
                  .revision = kv_applied_revision(node->kv),
                  .hash = kv_state_hash(node->kv)},
-        .reserve = reserve_of(node),
+        .reserve = backups_reserve(node),
         .last = last,
     };
 

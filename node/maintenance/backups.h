@@ -41,6 +41,9 @@ struct backups {
 void backups_turn(struct node *node, uint64_t now_ms);
 uint64_t backups_deadline_ms(const struct node *node);
 
+/* The disk space that backups and online restores must leave to the member. */
+struct backup_reserve backups_reserve(const struct node *node);
+
 /* True if no worker job is running. */
 bool backups_idle(const struct backups *backups);
 

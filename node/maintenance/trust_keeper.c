@@ -77,7 +77,7 @@ void keeper_set_peers(struct trust_keeper *keeper, Kvd__V1__PeerTrust *peers)
 
 const struct cert *keeper_add_ca(struct trust_keeper *keeper, struct cert *ca)
 {
-    const struct cert *known = keeper_find_ca(keeper, keeper_id_bytes(cert_key_id(ca)));
+    const struct cert *known = keeper_find_ca(keeper, key_id_bytes(cert_key_id(ca)));
 
     if (known != NULL || keeper->n_cas == KEEPER_KEYS_MAX) {
         cert_free(ca);
@@ -198,6 +198,27 @@ static bool take_own_key(struct trust_keeper *keeper)
     return true;
 }
 
+/* Each phase of a rotation waits for every member, so the state's authority shares a CA
+ * with the file's, unless the state comes from data that predates a whole rotation.
+ * The generation cannot reveal old data: the clock raises it at the next change. */
+static void follow_peers(struct trust_keeper *keeper, Kvd__V1__PeerTrust peers)
+{
+    const Kvd__Command__TrustFile *file = keeper->file;
+    Kvd__V1__Authority kept;
+
+    if (file != NULL && !trust_dir_shares_ca(peers.authority, file->peers->authority)) {
+        log_error("trust-ca-outdated",
+                  "the data predates the CA in the trust directory, which this member "
+                  "keeps; to admit members and users again, stop all members and run "
+                  "kvd init --from-survivor",
+                  LOG_TEXT("trust_dir", keeper->managed.trust_dir));
+        kept = *file->peers->authority;
+        kept.generation = peers.authority->generation;
+        peers.authority = &kept;
+    }
+    keeper_set_peers(keeper, &peers);
+}
+
 void trust_keeper_follow(struct node *node)
 {
     struct trust_keeper *keeper = node->keeper;
@@ -219,7 +240,7 @@ void trust_keeper_follow(struct node *node)
     node->trust.lacks_key = false;
     if (keeper->file == NULL ||
         authority->generation > keeper->file->peers->authority->generation) {
-        keeper_set_peers(keeper, kv_trust_peers(node->kv, &arena));
+        follow_peers(keeper, *kv_trust_peers(node->kv, &arena));
         arena_close(&arena);
         node->env->ops->wake(node->env);
     }

@@ -182,7 +182,7 @@ static void on_done(struct env_job *job)
     struct check_job *work = container_of(job, struct check_job, job);
 
     work->keeper->n_adopt_jobs--;
-    work->report.key_id = keeper_id_bytes(work->key_id);
+    work->report.key_id = key_id_bytes(work->key_id);
     send_report(work->keeper->node, work->from, &work->report, &work->err);
     sk_X509_CRL_pop_free(work->crls, X509_CRL_free);
     arena_close(&work->arena);

@@ -7,9 +7,10 @@
 #include "kv/trust/trust.h"
 #include "node/maintenance/trust_keeper_private.h"
 
-#define OFFERS_MS    3000  /* to wait for members that are not running */
-#define CONNECTED_MS 30000 /* ... and for connected ones, which may have no trust file   \
-                            */
+#define OFFERS_MS 3000 /* to wait for members that are not running */
+#define CONNECTED_MS                                                                     \
+    30000 /* ... and for connected ones, which may have no trust file                    \
+           */
 
 static const struct keeper_offer *find_offer(const struct trust_keeper *keeper,
                                              uint64_t member)
@@ -61,7 +62,7 @@ static void send_offer(struct trust_keeper *keeper)
 {
     Kvd__Peer__TrustOffer offer = KVD__PEER__TRUST_OFFER__INIT;
 
-    offer.key_id = keeper_id_bytes(cert_key_id(keeper->own));
+    offer.key_id = key_id_bytes(cert_key_id(keeper->own));
     offer.peers = keeper->file->peers;
     peers_send_all(keeper->node->peers, LINK_TRUST_OFFER, &offer.base);
 }
@@ -94,11 +95,14 @@ static uint64_t member_of(const struct trust_keeper *keeper, ProtobufCBinaryData
                                                           : 0;
 }
 
-/* The first invitations and root's key belong to the cluster that `kvd init` created. */
-static bool is_untouched(const struct node *node)
+/* The first invitations and root's key belong to the cluster that `kvd init` created: an
+ * empty one or, if they do not enable authentication, a recovered one. */
+static bool is_meant(const struct node *node, const Kvd__Command__TrustFound *founding)
 {
-    return node->members.n == 1 && node->dir.current.seed_index == 0 &&
-           kv_revision(node->kv) == 1 && !kv_auth_enabled(node->kv);
+    bool is_empty = node->dir.current.seed_index == 0 && kv_revision(node->kv) == 1 &&
+                    !kv_auth_enabled(node->kv);
+
+    return node->members.n == 1 && is_empty == founding->enable_auth;
 }
 
 static void propose(struct trust_keeper *keeper)
@@ -108,7 +112,7 @@ static void propose(struct trust_keeper *keeper)
     Kvd__Command__TrustFile *file = keeper_copy(&keeper->file->base, arena);
     Kvd__Command__TrustFound *found = file->founding;
 
-    if (found == NULL || !is_untouched(node)) {
+    if (found == NULL || !is_meant(node, found)) {
         found = arena_alloc(arena, sizeof(*found));
         kvd__command__trust_found__init(found);
     }

@@ -93,11 +93,6 @@ static inline bool keeper_is_id(ProtobufCBinaryData bytes, const uint8_t *id)
     return bytes.len == KEY_ID_SIZE && memcmp(bytes.data, id, KEY_ID_SIZE) == 0;
 }
 
-static inline ProtobufCBinaryData keeper_id_bytes(const uint8_t *id)
-{
-    return (ProtobufCBinaryData){.len = KEY_ID_SIZE, .data = (uint8_t *)id};
-}
-
 /* ---- trust_keeper_files.c ---- */
 
 void keeper_files_turn(struct trust_keeper *keeper, uint64_t now_ms);

@@ -29,7 +29,7 @@ static void send_key(struct trust_keeper *keeper, uint64_t to, const struct cert
     Kvd__Peer__CaKey frame = KVD__PEER__CA_KEY__INIT;
     char *pem = cert_key_text(ca);
 
-    frame.ca_id = keeper_id_bytes(cert_key_id(ca));
+    frame.ca_id = key_id_bytes(cert_key_id(ca));
     frame.key = api_bytes(slice_str(pem));
     peers_send_message(keeper->node->peers, to, LINK_CA_KEY, &frame.base);
     cert_text_free(pem);
@@ -113,7 +113,7 @@ static void confirm(struct trust_keeper *keeper, uint64_t now_ms)
     }
     request = arena_alloc(arena, sizeof(*request));
     kvd__command__trust_confirm__init(request);
-    request->key = keeper_id_bytes(cert_key_id(keeper->own));
+    request->key = key_id_bytes(cert_key_id(keeper->own));
     request->next_ca_id =
         api_bytes(arena_dup(arena, slice_of(keeper->followed_id, KEY_ID_SIZE)));
     request->progress = keeper->followed;

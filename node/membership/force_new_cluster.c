@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "kv/trust/trust.h"
 #include "node/node_parts.h"
+#include "node/peer/roster.h"
 #include "node/propose/own_command.h"
 
 static void drop_other_members(struct node *node)
@@ -30,10 +31,29 @@ int force_new_cluster_no_data(const char *dir, struct err *err)
                    dir);
 }
 
+/* Without MEMBERS, a start checks the cluster ID against --initial-cluster, which a
+ * random ID never matches. */
+static int ensure_member_list(const struct node *node, struct err *err)
+{
+    char text[SMALLFILE_MAX];
+
+    if (roster_exists(node->env->disk, node->dir.path)) {
+        return 0;
+    }
+    roster_render(&node->members, text);
+    return atomic_file_replace(node->env->disk, node->dir.path, "MEMBERS", text, err);
+}
+
 int force_new_cluster_begin(struct node *node, struct err *err)
 {
+    int rc;
+
     if (!node->dir.identity.complete) {
         return force_new_cluster_no_data(node->dir.path, err);
+    }
+    rc = ensure_member_list(node, err);
+    if (rc != 0) {
+        return rc;
     }
     drop_other_members(node);
     return 0;
@@ -61,7 +81,7 @@ int force_new_cluster_commit(struct node *node, struct err *err)
 
 /* ---- the command ---- */
 
-static void append(struct buf *out, ProtobufCMessage *request)
+static void append_command(struct buf *out, ProtobufCMessage *request, bool clones)
 {
     Kvd__Command__Command command = KVD__COMMAND__COMMAND__INIT;
     Kvd__Command__Command *commands[] = {&command};
@@ -71,6 +91,7 @@ static void append(struct buf *out, ProtobufCMessage *request)
 
     command_set_request(&command, request);
     command.internal = true;
+    command.clones = clones;
     batch.n_commands = 1;
     batch.commands = commands;
     len = kvd__command__batch__get_packed_size(&batch);
@@ -78,6 +99,11 @@ static void append(struct buf *out, ProtobufCMessage *request)
     CHECK(bytes != NULL);
     kvd__command__batch__pack(&batch, bytes);
     buf_commit(out, len);
+}
+
+static void append(struct buf *out, ProtobufCMessage *request)
+{
+    append_command(out, request, false);
 }
 
 struct removals {
@@ -226,7 +252,7 @@ int force_new_cluster_command(const struct node *node, struct buf *out, struct e
     arena_close(&arena);
     advance.lost_history = true; /* the lost members may have been ahead */
     advance.compact = true;
-    append(out, &advance.base);
+    append_command(out, &advance.base, node->config->ignore_live_quorum);
     self.id = node->members.self;
     append(out, &self.base);
     for (size_t i = 0; i < n; i++) {

@@ -21,7 +21,8 @@ struct node;
 /* Returns the error for a directory that cannot be converted because it is empty. */
 int force_new_cluster_no_data(const char *dir, struct err *err);
 
-/* Call once the data directory is open. Changes no file. */
+/* Call once the data directory is open. Writes MEMBERS if it is missing, and no
+ * other file. */
 int force_new_cluster_begin(struct node *node, struct err *err);
 
 /* Call once the database is open. Builds the command to append to the Raft log, which

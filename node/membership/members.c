@@ -139,28 +139,27 @@ static bool is_needed(const struct node *node, const struct membership *next, ui
            (node->status.leader == 0 || membership_find(&node->members, id) != NULL);
 }
 
-static void add_met(const struct node *node, struct membership *next)
+static void add_unlisted(const struct node *node, struct membership *next)
 {
-    const struct membership *met = &node->following.met;
+    const struct membership *unlisted = &node->members_view.unlisted;
 
-    for (size_t i = 0; i < met->n; i++) {
-        CHECK(met->items[i].learner); /* so it never counts toward a quorum */
-        if (is_needed(node, next, met->items[i].id)) {
+    for (size_t i = 0; i < unlisted->n; i++) {
+        if (is_needed(node, next, unlisted->items[i].id)) {
             evict_disconnected(node, next);
             if (next->n < LIMIT_MEMBERS) {
-                copy_member(next, &met->items[i]);
+                copy_member(next, &unlisted->items[i]);
             }
         }
     }
 }
 
-/* The local list may have no URL for a member that was met, or an outdated one. */
-static void add_met_urls(struct node *node)
+/* The local list may have no URL for an unlisted member, or an outdated one. */
+static void add_unlisted_urls(struct node *node)
 {
-    const struct membership *met = &node->following.met;
+    const struct membership *unlisted = &node->members_view.unlisted;
 
-    for (size_t i = 0; i < met->n; i++) {
-        const struct member *member = &met->items[i];
+    for (size_t i = 0; i < unlisted->n; i++) {
+        const struct member *member = &unlisted->items[i];
         size_t n = member->peer_urls.n + member->other_urls.n;
 
         for (size_t k = 0; k < n && membership_find(&node->members, member->id) != NULL;
@@ -175,15 +174,15 @@ static void adopt(struct node *node, struct membership *next)
 {
     unsigned fresh;
 
-    add_met(node, next);
+    add_unlisted(node, next);
     fresh = membership_replace(&node->members, next);
     add_hints(node);
-    add_met_urls(node);
+    add_unlisted_urls(node);
     state_check_forget(&node->state_check, fresh);
     disk_health_forget(&node->disk_health, fresh);
     alarms_forget(&node->alarms, fresh);
     peers_follow(node->peers);
-    roster_set(&node->following.roster, &node->members);
+    roster_set(&node->members_view.roster, &node->members);
     for (size_t i = 0; i < node->members.n; i++) {
         members_send_list(node, node->members.items[i].id);
     }
@@ -217,7 +216,7 @@ void members_leave(struct node *node)
 {
     struct err err;
 
-    node->following.dismissed = true;
+    node->members_view.dismissed = true;
     if (node->state >= NODE_STOPPING) {
         return;
     }
@@ -270,62 +269,74 @@ static bool is_current(const struct node *node)
             kv_member_was_removed(node->kv, node->members.self));
 }
 
-/* Whether a member that was met is still to be accepted once there is no leader. */
-static bool has_unlisted(const struct node *node)
+/* Whether the member list lacks an unlisted member. */
+static bool lacks_unlisted(const struct node *node)
 {
-    const struct membership *met = &node->following.met;
+    const struct membership *unlisted = &node->members_view.unlisted;
 
-    for (size_t i = 0; i < met->n; i++) {
-        if (membership_find(&node->members, met->items[i].id) == NULL) {
+    for (size_t i = 0; i < unlisted->n; i++) {
+        if (membership_find(&node->members, unlisted->items[i].id) == NULL) {
             return true;
         }
     }
     return false;
 }
 
+static void check_invariants(const struct node *node)
+{
+    const struct members_view *view = &node->members_view;
+
+    for (size_t i = 0; i < view->unlisted.n; i++) {
+        CHECK(view->unlisted.items[i].learner);
+    }
+    CHECK(view->unlisted_state == UNLISTED_WAITING || !lacks_unlisted(node) ||
+          node->members.n == LIMIT_MEMBERS);
+}
+
 /* A removed member may be the leader until its removal from the configuration is
  * committed. After that it must reconnect, so that the handshake tells it to stop. */
 static void forget_dismissed(struct node *node)
 {
-    struct membership *met = &node->following.met;
+    struct membership *unlisted = &node->members_view.unlisted;
 
-    for (size_t i = met->n; i-- > 0;) {
-        if (members_dismissed(node, met->items[i].id)) {
-            membership_remove(met, met->items[i].id);
-            node->following.seen = UINT64_MAX;
+    for (size_t i = unlisted->n; i-- > 0;) {
+        if (members_dismissed(node, unlisted->items[i].id)) {
+            membership_remove(unlisted, unlisted->items[i].id);
+            node->members_view.seen = UINT64_MAX;
         }
     }
 }
 
 static void refresh(struct node *node)
 {
-    struct members_view *following = &node->following;
+    struct members_view *view = &node->members_view;
     uint64_t changes = kv_members_changes(node->kv);
     uint64_t index = raftlog_is_installing(node->log)
                          ? UINT64_MAX
                          : raftlog_configuration(node->log)->index;
 
     forget_dismissed(node);
-    if ((changes != following->seen || index != following->seen_index) &&
-        is_current(node)) {
-        following->seen = changes;
-        following->seen_index = index;
+    if ((changes != view->seen || index != view->seen_index) && is_current(node)) {
+        view->seen = changes;
+        view->seen_index = index;
         rebuild_from_state(node);
-        following->has_met = has_unlisted(node);
-    } else if (following->has_met && node->status.leader == 0) {
-        following->has_met = false;
+        view->unlisted_state = lacks_unlisted(node) ? UNLISTED_WAITING : UNLISTED_SETTLED;
+        check_invariants(node);
+    } else if (view->unlisted_state == UNLISTED_WAITING && node->status.leader == 0) {
+        view->unlisted_state = UNLISTED_SETTLED;
         RARE_PATH("a lagging member meets members that it does not know");
         log_info("member-met",
                  "accepting connections from members that are not yet in the local "
                  "member list",
-                 LOG_UINT("members", following->met.n));
+                 LOG_UINT("members", view->unlisted.n));
         keep_members(node);
+        check_invariants(node);
     }
 }
 
 void members_begin(struct node *node)
 {
-    node->following.seen = UINT64_MAX;
+    node->members_view.seen = UINT64_MAX;
     refresh(node);
     add_hints(node);
 }
@@ -333,7 +344,7 @@ void members_begin(struct node *node)
 void members_turn(struct node *node, uint64_t now_ms)
 {
     refresh(node);
-    roster_turn(&node->following.roster, now_ms);
+    roster_turn(&node->members_view.roster, now_ms);
     if (members_dismissed(node, node->members.self)) {
         members_leave(node);
     }
@@ -342,13 +353,13 @@ void members_turn(struct node *node, uint64_t now_ms)
 /* Drops the unlisted members that the state has since listed. */
 static void forget_known(struct node *node)
 {
-    struct membership *met = &node->following.met;
+    struct membership *unlisted = &node->members_view.unlisted;
 
-    for (size_t i = met->n; i-- > 0;) {
-        uint64_t id = met->items[i].id;
+    for (size_t i = unlisted->n; i-- > 0;) {
+        uint64_t id = unlisted->items[i].id;
 
         if (kv_member(node->kv, id) != NULL) {
-            membership_remove(met, id);
+            membership_remove(unlisted, id);
         }
     }
 }
@@ -379,7 +390,7 @@ static bool is_permitted(const struct node *node, const char *url)
 
 void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls)
 {
-    struct members_view *following = &node->following;
+    struct members_view *view = &node->members_view;
     struct config_urls permitted = {0};
 
     for (size_t i = 0; i < n_urls; i++) {
@@ -390,10 +401,11 @@ void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_ur
     }
     forget_known(node);
     if (!note_urls(&node->members, id, &permitted) &&
-        !note_urls(&following->met, id, &permitted) && !members_dismissed(node, id) &&
-        following->met.n < LIMIT_MEMBERS) {
-        membership_add(&following->met, id, "", &permitted)->learner = true;
-        following->has_met = true;
+        !note_urls(&view->unlisted, id, &permitted) && !members_dismissed(node, id) &&
+        view->unlisted.n < LIMIT_MEMBERS) {
+        membership_add(&view->unlisted, id, "", &permitted)->learner = true;
+        view->unlisted_state = UNLISTED_WAITING;
+        check_invariants(node);
     }
     config_urls_close(&permitted);
 }
@@ -418,9 +430,9 @@ void members_send_list(struct node *node, uint64_t to)
     peers_send_message(node->peers, to, LINK_MEMBERS, &message.base);
 }
 
-void members_end(struct members_view *following)
+void members_end(struct members_view *view)
 {
-    membership_close(&following->met);
+    membership_close(&view->unlisted);
 }
 
 uint64_t members_new_id(const struct node *node, const struct config_urls *urls)

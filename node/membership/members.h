@@ -17,12 +17,30 @@
 
 struct node;
 
+/* An unlisted member is one that a handshake or a peer's list named, but that the member
+ * list lacked (see members_meet). It is kept until the state lists it or it is dismissed.
+ * It enters the member list only while there is no leader, and then stays there.
+ *
+ *   From      Event                                                       To
+ *   any       a new unlisted member is met                                WAITING
+ *   any       the list is rebuilt, and lacks an unlisted member           WAITING
+ *   any       the list is rebuilt, and has all unlisted members           SETTLED
+ *   WAITING   there is no leader: all that fit are added to the list      SETTLED
+ *
+ * Invariants, checked after each transition:
+ * - An unlisted member is a learner, so it never counts toward a quorum.
+ * - In SETTLED, the member list has every unlisted member, or is full. */
+enum unlisted_state {
+    UNLISTED_SETTLED,
+    UNLISTED_WAITING,
+};
+
 struct members_view {
     bool dismissed;      /* this member's removal from the configuration is committed */
     uint64_t seen;       /* private from here on; last kv_members_changes */
     uint64_t seen_index; /* configuration index then; UINT64_MAX during an install */
-    struct membership met;
-    bool has_met; /* a member in met waits to be accepted */
+    struct membership unlisted;
+    enum unlisted_state unlisted_state;
     struct roster roster;
 };
 
@@ -46,7 +64,7 @@ void members_receive_list(struct node *node, const Kvd__Peer__Members *frame);
 /* Sends the member list to a peer that has just connected. */
 void members_send_list(struct node *node, uint64_t to);
 
-void members_end(struct members_view *following);
+void members_end(struct members_view *view);
 
 /* Whether the member's removal from the Raft configuration is committed, so that it can
  * be told to stop. Until then its vote may be needed. */

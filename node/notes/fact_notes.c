@@ -76,6 +76,9 @@ static enum notes_kind kind_of(const struct kv_fact *fact)
 {
     bool released = fact->cause == KV_CAUSE_CLIENT || fact->cause == KV_CAUSE_REVOKED;
 
+    if (fact->member != 0) {
+        return NOTES_MEMBER;
+    }
     return fact->kind == KV_FACT_LOCK_GOT || released ? NOTES_GOT : NOTES_LOST;
 }
 
@@ -85,6 +88,10 @@ void fact_notes_record(struct fact_notes *facts, const struct kv_fact *fact)
         [KV_FACT_LOCK_GOT] = KVD__V1__NOTE_KIND__NOTE_LOCK_GOT,
         [KV_FACT_LOCK_LOST] = KVD__V1__NOTE_KIND__NOTE_LOCK_LOST,
         [KV_FACT_LEASE_ENDED] = KVD__V1__NOTE_KIND__NOTE_LEASE_ENDED,
+        [KV_FACT_MEMBER_ADDED] = KVD__V1__NOTE_KIND__NOTE_MEMBER_ADDED,
+        [KV_FACT_MEMBER_REMOVED] = KVD__V1__NOTE_KIND__NOTE_MEMBER_REMOVED,
+        [KV_FACT_MEMBER_PROMOTED] = KVD__V1__NOTE_KIND__NOTE_MEMBER_PROMOTED,
+        [KV_FACT_MEMBER_UPDATED] = KVD__V1__NOTE_KIND__NOTE_MEMBER_UPDATED,
     };
     enum notes_kind kind = kind_of(fact);
     struct fact_note *item;
@@ -113,7 +120,10 @@ void fact_notes_record(struct fact_notes *facts, const struct kv_fact *fact)
     if (fact->reason != NULL) {
         note->text = arena_text(&facts->arena, fact->reason);
     }
-    if (fact->client != NULL) {
+    if (fact->member != 0) { /* every user can read it, so it names no client */
+        note->member = fact->member;
+        note->text = arena_text(&facts->arena, fact->member_name);
+    } else if (fact->client != NULL) {
         note->by = actor_of(&facts->arena, fact->client);
     }
     *facts->end = item;

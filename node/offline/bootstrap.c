@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/disk_posix.h"
+#include "base/process.h"
 #include "node/config/config_check.h"
 #include "node/datadir/auto_tls.h"
 #include "node/datadir/datadir.h"
@@ -30,6 +31,7 @@ struct bootstrap {
     struct tls *tls; /* NULL: no URL is https */
     struct join join;
     bool finished; /* asking the other members */
+    bool nohup;
     int rc;
     struct err err;
 };
@@ -91,7 +93,11 @@ static void on_stop(void *owner, int signal_number)
 /* SIGHUP means here that the operator's terminal has closed. */
 static void on_hangup(void *owner)
 {
-    on_stop(owner, SIGHUP);
+    const struct bootstrap *bootstrap = owner;
+
+    if (!bootstrap->nohup) {
+        on_stop(owner, SIGHUP);
+    }
 }
 
 static bool find_replaced(void *owner, const char *name)
@@ -125,14 +131,14 @@ static int check_directory(const char *path, struct err *err)
 }
 
 /* Only `kvd init` bootstraps a managed member. The trust file shows whether its cluster
- * has run. */
+ * has run or was recovered. */
 static int check_trust(struct bootstrap *bootstrap)
 {
     const char *dir = bootstrap->config->trust_dir;
     struct arena arena = {.max = 64 * MIB};
     Kvd__Command__TrustFile *file = NULL;
     int rc = trust_dir_read(dir, &arena, &file, &bootstrap->err);
-    bool founds = rc == 0 && file->founding != NULL;
+    bool founds = rc == 0 && file->founding != NULL && file->founding->enable_auth;
 
     arena_close(&arena);
     if (rc != 0) {
@@ -143,7 +149,7 @@ static int check_trust(struct bootstrap *bootstrap)
             &bootstrap->err, ERR_REFUSED,
             "the trust directory %s belongs to an existing cluster; nothing "
             "was changed. Start this member, which then rejoins. If no member "
-            "has its data any more, restore a backup with kvctl snapshot restore",
+            "has its data any more, restore a backup with kvd init --from",
             dir);
     }
     if (bootstrap->members.n > 1) {
@@ -206,6 +212,7 @@ static int check_others(struct bootstrap *bootstrap)
     if (rc != 0) {
         return rc;
     }
+    bootstrap->nohup = process_ignores(SIGHUP);
     env_uv_run(bootstrap->uv, &hooks, bootstrap);
     return bootstrap->rc;
 }

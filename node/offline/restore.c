@@ -49,8 +49,11 @@ struct restore {
     int64_t bump;
     int64_t past;
     bool keeps_revision;
+    bool clones;
     uint64_t joins;
-    char *path; /* of the backup, later of the database */
+    struct state_facts *facts;
+    bool forced; /* the state is a database, not a backup */
+    char *path;  /* of the backup, later of the database */
     struct disk_file *lock;
     bool marked; /* the directory's files belong to this restore */
     bool finished;
@@ -249,7 +252,9 @@ int restore_begin(struct restore **out, const struct restore_options *options,
     restore->bump = options->bump;
     restore->past = options->past;
     restore->keeps_revision = options->keeps_revision;
+    restore->clones = options->clones;
     restore->joins = options->joins;
+    restore->facts = options->facts;
     /* Only the check under the lock permits write_marker to delete files: until then
      * another process can write there, and a path such as new/../old does not resolve. */
     if ((rc = read_options(&restore->config, options, err)) != 0 ||
@@ -313,7 +318,9 @@ static int change_state(struct restore *restore, struct kv *kv,
                              .n_members = members->n,
                              .bump = restore->bump,
                              .past = restore->past,
-                             .keeps_revision = restore->keeps_revision};
+                             .keeps_revision = restore->keeps_revision,
+                             .clones = restore->clones,
+                             .forced = restore->forced};
     int rc;
 
     for (size_t i = 0; i < members->n; i++) {
@@ -350,17 +357,20 @@ static int convert_state(struct restore *restore, struct kv *kv,
                          const struct backup_replay *replay, struct backup_about *of,
                          struct membership *members, struct err *err)
 {
-    int rc = check_state(restore, kv, of, err);
+    int rc = restore->forced ? 0 : check_state(restore, kv, of, err);
 
     if (rc == 0 && replay != NULL) {
         rc = backup_replay(replay, kv, err);
-        of->index = kv_applied_index(kv);
-        of->term = kv_applied_term(kv);
-        of->revision = kv_revision(kv);
-        of->hash = kv_state_hash(kv);
     }
     if (rc != 0 || (replay != NULL && replay->trial)) {
         return rc;
+    }
+    of->index = kv_applied_index(kv);
+    of->term = kv_applied_term(kv);
+    of->revision = kv_revision(kv);
+    of->hash = kv_state_hash(kv);
+    if (restore->facts != NULL) {
+        state_facts_read(restore->facts, kv);
     }
     rc = derive_members(restore, of, members, err);
     if (rc == 0 && restore->joins != 0 && restore->joins != members->cluster_id) {
@@ -530,6 +540,18 @@ int restore_finish_etcd(struct restore *restore, const struct etcd_snapshot *sna
                                   .revision = state->revision,
                                   .hash = state->hash};
     return restore_finish(restore, &about, NULL, out, err);
+}
+
+int restore_finish_forced(struct restore *restore, const char *path,
+                          struct restore_result *out, struct err *err)
+{
+    int rc = disk_of(restore)->ops->rename(disk_of(restore), path, restore->path);
+
+    if (rc < 0) {
+        return atomic_file_error(err, rc, "rename", path);
+    }
+    restore->forced = true;
+    return restore_finish(restore, &(struct backup_about){0}, NULL, out, err);
 }
 
 void restore_close(struct restore *restore)

@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "node/backup/backup_replay.h"
 #include "node/backup/etcd_snapshot.h"
+#include "node/offline/state_facts.h"
 
 struct restore;
 
@@ -28,8 +29,10 @@ struct restore_options {
     const char *initial_advertise_peer_urls;
     int64_t bump; /* added to the backup's revision; 0: advance it at the first start */
     int64_t past; /* without a bump: a revision that a lost history reached, or 0 */
-    bool keeps_revision; /* keep the revision and history unchanged */
-    uint64_t joins;      /* required ID of the new cluster, or 0 */
+    bool keeps_revision;       /* keep the revision and history unchanged */
+    bool clones;               /* the old cluster may keep running on purpose */
+    uint64_t joins;            /* required ID of the new cluster, or 0 */
+    struct state_facts *facts; /* receives those of the old cluster; may be NULL */
 };
 
 /* A user's key from the backup of a managed cluster. */
@@ -68,6 +71,11 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
 int restore_finish_etcd(struct restore *restore, const struct etcd_snapshot *snapshot,
                         struct etcd_contents *contents, struct restore_result *out,
                         struct err *err);
+
+/* Instead of restore_finish: takes over the closed database that --force-new-cluster left
+ * at `path`, which must be on the same file system. */
+int restore_finish_forced(struct restore *restore, const char *path,
+                          struct restore_result *out, struct err *err);
 
 /* Removes an unfinished restore, and the directories that it created. Accepts NULL. */
 void restore_close(struct restore *restore);

@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/log_output.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "node/os/lanes_uv.h"
 #include "node/os/net_uv.h"
 
@@ -260,17 +261,27 @@ uint64_t env_uv_busy_ns(struct env_uv *uv)
 
 void env_uv_run(struct env_uv *uv, const struct env_uv_hooks *hooks, void *owner)
 {
+    bool ignored[ARRAY_LEN(watched_signals)];
+
     uv->hooks = hooks;
     uv->owner = owner;
     uv->stopped = false;
     CHECK(uv_prepare_start(&uv->prepare, on_prepare) == 0);
     CHECK(uv_check_start(&uv->check, on_check) == 0);
     for (size_t i = 0; i < ARRAY_LEN(uv->signals); i++) {
-        CHECK(uv_signal_start(&uv->signals[i], on_signal, watched_signals[i]) == 0);
+        int number = watched_signals[i];
+
+        ignored[i] = process_ignores(number);
+        if (process_handles(number)) {
+            CHECK(uv_signal_start(&uv->signals[i], on_signal, number) == 0);
+        }
     }
     uv_run(&uv->loop, UV_RUN_DEFAULT);
     for (size_t i = 0; i < ARRAY_LEN(uv->signals); i++) {
         uv_signal_stop(&uv->signals[i]);
+        if (ignored[i]) {
+            signal(watched_signals[i], SIG_IGN);
+        }
     }
     uv_check_stop(&uv->check);
     uv_prepare_stop(&uv->prepare);

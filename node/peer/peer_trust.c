@@ -7,8 +7,7 @@
 
 #define NEEDS_INVITATION                                                                 \
     "needs a new invitation: run kvctl invite (with --replace NAME if kvctl member "     \
-    "list still shows it), stop it, empty its data and trust directories, delete its "   \
-    "kvd.yaml, and run kvd join"
+    "list still shows it), and kvd join on its machine"
 
 enum standing {
     KEY_MISSING,

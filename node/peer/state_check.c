@@ -1,7 +1,6 @@
 #include "node/peer/state_check.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/check.h"
 #include "base/log.h"
@@ -16,24 +15,20 @@ void state_check_forget(struct state_check *d, unsigned places)
 {
     for (unsigned place = 0; place < LIMIT_MEMBERS; place++) {
         if (places & 1u << place) {
-            d->verdicts[place] = DIVERGE_UNKNOWN;
-            d->ahead[place] = (struct state_check_point){0};
-            memset(d->votes[place], 0, sizeof(d->votes[place]));
+            d->peers[place] = (struct state_check_peer){0};
         }
     }
 }
 
 /* ---- votes ---- */
 
-static bool has_voted(const struct state_check *d, unsigned place,
-                      struct state_check_point point)
+static bool has_voted(const struct state_check_peer *peer, struct state_check_point point)
 {
-    if (d->ahead[place].index == point.index && d->ahead[place].hash == point.hash) {
+    if (peer->ahead.index == point.index && peer->ahead.hash == point.hash) {
         return true;
     }
     for (size_t i = 0; i < STATE_CHECK_VOTES; i++) {
-        if (d->votes[place][i].index == point.index &&
-            d->votes[place][i].hash == point.hash) {
+        if (peer->votes[i].index == point.index && peer->votes[i].hash == point.hash) {
             return true;
         }
     }
@@ -52,7 +47,7 @@ static void count_votes(struct state_check *d, const struct member *member,
         const struct member *voter = &d->members->items[i];
 
         if (!voter->learner && voter->id != d->members->self &&
-            (voter == member || has_voted(d, voter->place, theirs))) {
+            (voter == member || has_voted(&d->peers[voter->place], theirs))) {
             places |= 1u << voter->place;
             n++;
         }
@@ -79,14 +74,26 @@ struct state_check_point state_check_vote(const struct state_check *d)
 
 /* ---- comparison ---- */
 
+static void check_invariants(const struct state_check *d,
+                             const struct state_check_peer *peer)
+{
+    CHECK((peer->verdict == DIVERGE_UNKNOWN) == (peer->judged_at == 0));
+    CHECK(peer->judged_at <= d->applied);
+    CHECK(peer->mismatches <= STATE_CHECK_OVERDUE);
+    CHECK(peer->mismatches == 0 || peer->verdict == DIVERGE_AGREES);
+}
+
 /* A member that agreed before a mismatch and has been silent since may differ too. */
 static void expire_silent_members(struct state_check *d)
 {
     for (unsigned place = 0; place < LIMIT_MEMBERS; place++) {
-        if (++d->overdue[place] > STATE_CHECK_OVERDUE &&
-            d->verdicts[place] == DIVERGE_AGREES) {
-            d->verdicts[place] = DIVERGE_EXPIRED;
+        struct state_check_peer *peer = &d->peers[place];
+
+        if (peer->verdict == DIVERGE_AGREES && ++peer->mismatches > STATE_CHECK_OVERDUE) {
+            peer->verdict = DIVERGE_EXPIRED;
+            peer->mismatches = 0;
         }
+        check_invariants(d, peer);
     }
 }
 
@@ -98,9 +105,10 @@ static uint64_t disputed_from(const struct state_check *d)
 
     for (size_t i = 0; i < d->members->n; i++) {
         const struct member *member = &d->members->items[i];
+        const struct state_check_peer *peer = &d->peers[member->place];
 
-        if (!member->learner && d->verdicts[member->place] == DIVERGE_DIFFERS) {
-            index = u64_max(index, d->judged_at[member->place]);
+        if (!member->learner && peer->verdict == DIVERGE_DIFFERS) {
+            index = u64_max(index, peer->judged_at);
         }
     }
     return index;
@@ -111,38 +119,50 @@ static const char remedy[] =
     "otherwise determine which members are correct, and on each of the others: stop kvd, "
     "remove state-*.db from the data directory and restart it";
 
+static void record_agreement(struct state_check_peer *peer, uint64_t index)
+{
+    if (peer->verdict != DIVERGE_AGREES || index > peer->judged_at) {
+        peer->judged_at = index;
+    }
+    peer->verdict = DIVERGE_AGREES;
+    peer->mismatches = 0;
+}
+
+static void record_mismatch(struct state_check *d, const struct member *member,
+                            struct state_check_point theirs, uint64_t own_hash)
+{
+    struct state_check_peer *peer = &d->peers[member->place];
+
+    if (peer->verdict != DIVERGE_DIFFERS) {
+        peer->verdict = DIVERGE_DIFFERS;
+        peer->judged_at = theirs.index;
+        peer->mismatches = 0;
+        log_error("state-differs",
+                  "state differs from another member's at the same index",
+                  LOG_HEX("member", member->id), LOG_UINT("index", theirs.index),
+                  LOG_HEX("own_hash", own_hash), LOG_HEX("its_hash", theirs.hash),
+                  LOG_TEXT("serving", state_check_stops(d) ? "stopped" : "goes on"),
+                  LOG_TEXT("remedy", state_check_stops(d) ? remedy : ""));
+    }
+    count_votes(d, member, theirs);
+    expire_silent_members(d);
+}
+
 static void compare_point(struct state_check *d, const struct member *member,
                           struct state_check_point theirs)
 {
     const struct state_check_point *own = &d->ring[theirs.index % DIVERGE_RING];
-    enum state_check_verdict *verdict = &d->verdicts[member->place];
-    enum state_check_verdict before = *verdict;
-    uint64_t *judged_at = &d->judged_at[member->place];
+    struct state_check_peer *peer = &d->peers[member->place];
 
     if (own->index != theirs.index) {
         return; /* no longer in the ring */
     }
-    if (own->hash == theirs.hash && theirs.index < disputed_from(d)) {
-        return;
+    if (own->hash != theirs.hash) {
+        record_mismatch(d, member, theirs, own->hash);
+    } else if (theirs.index >= disputed_from(d)) {
+        record_agreement(peer, theirs.index);
     }
-    *verdict = own->hash == theirs.hash ? DIVERGE_AGREES : DIVERGE_DIFFERS;
-    if (*verdict != before || (*verdict == DIVERGE_AGREES && theirs.index > *judged_at)) {
-        *judged_at = theirs.index;
-    }
-    if (*verdict == DIVERGE_DIFFERS && before != DIVERGE_DIFFERS) {
-        log_error("state-differs",
-                  "state differs from another member's at the same index",
-                  LOG_HEX("member", member->id), LOG_UINT("index", theirs.index),
-                  LOG_HEX("own_hash", own->hash), LOG_HEX("its_hash", theirs.hash),
-                  LOG_TEXT("serving", state_check_stops(d) ? "stopped" : "goes on"),
-                  LOG_TEXT("remedy", state_check_stops(d) ? remedy : ""));
-    }
-    if (*verdict == DIVERGE_DIFFERS) {
-        count_votes(d, member, theirs);
-        expire_silent_members(d);
-    } else {
-        d->overdue[member->place] = 0;
-    }
+    check_invariants(d, peer);
 }
 
 void state_check_record(struct state_check *d, uint64_t index, uint64_t hash)
@@ -153,10 +173,10 @@ void state_check_record(struct state_check *d, uint64_t index, uint64_t hash)
     d->applied = index;
     for (size_t i = 0; i < d->members->n; i++) {
         const struct member *member = &d->members->items[i];
-        struct state_check_point theirs = d->ahead[member->place];
+        struct state_check_point theirs = d->peers[member->place].ahead;
 
         if (theirs.index == index) {
-            d->ahead[member->place] = (struct state_check_point){0};
+            d->peers[member->place].ahead = (struct state_check_point){0};
             compare_point(d, member, theirs);
         }
     }
@@ -167,16 +187,18 @@ void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
 {
     const struct member *member = membership_find(d->members, from);
     struct state_check_point theirs = {.index = index, .hash = hash};
+    struct state_check_peer *peer;
 
     if (member == NULL || index == 0) {
         return;
     }
-    d->votes[member->place][d->n_votes[member->place]++ % STATE_CHECK_VOTES] = theirs;
+    peer = &d->peers[member->place];
+    peer->votes[peer->n_votes++ % STATE_CHECK_VOTES] = theirs;
     if (index <= d->applied) {
         compare_point(d, member, theirs);
-    } else if (d->ahead[member->place].index == 0) {
+    } else if (peer->ahead.index == 0) {
         /* Keep an earlier point, or a lagging member would never compare. */
-        d->ahead[member->place] = theirs;
+        peer->ahead = theirs;
     }
 }
 
@@ -184,7 +206,7 @@ void state_check_emptied(struct state_check *d, uint64_t from)
 {
     const struct member *member = membership_find(d->members, from);
 
-    if (member != NULL && d->verdicts[member->place] != DIVERGE_AGREES) {
+    if (member != NULL && d->peers[member->place].verdict != DIVERGE_AGREES) {
         state_check_forget(d, 1u << member->place);
     }
 }
@@ -192,9 +214,10 @@ void state_check_emptied(struct state_check *d, uint64_t from)
 uint64_t state_check_reported_index(const struct state_check *d,
                                     const struct member *member)
 {
-    unsigned n = d->n_votes[member->place];
+    const struct state_check_peer *peer = &d->peers[member->place];
+    unsigned n = peer->n_votes;
 
-    return n > 0 ? d->votes[member->place][(n - 1) % STATE_CHECK_VOTES].index : 0;
+    return n > 0 ? peer->votes[(n - 1) % STATE_CHECK_VOTES].index : 0;
 }
 
 void state_check_set_corrupt(struct state_check *d)
@@ -230,21 +253,32 @@ static bool has_majority(const struct state_check *d, uint64_t from, bool count_
 
     for (size_t i = 0; i < d->members->n; i++) {
         const struct member *member = &d->members->items[i];
-        enum state_check_verdict verdict = d->verdicts[member->place];
-        bool agrees =
-            verdict == DIVERGE_AGREES || (count_expired && verdict == DIVERGE_EXPIRED);
+        const struct state_check_peer *peer = &d->peers[member->place];
+        bool agrees = peer->verdict == DIVERGE_AGREES ||
+                      (count_expired && peer->verdict == DIVERGE_EXPIRED);
 
-        agree += !member->learner && (member->id == d->members->self ||
-                                      (agrees && d->judged_at[member->place] >= from));
+        agree += !member->learner &&
+                 (member->id == d->members->self || (agrees && peer->judged_at >= from));
     }
     return agree >= membership_quorum(d->members);
 }
 
-bool state_check_is_disputed(const struct state_check *d)
+static enum state_check_dispute dispute_of(const struct state_check *d)
 {
     uint64_t from = disputed_from(d);
 
-    return from > 0 && !has_majority(d, from, false);
+    if (from == 0 || has_majority(d, from, false)) {
+        return DISPUTE_NONE;
+    }
+    if (d->disputed_s <= STATE_CHECK_OVERDUE && has_majority(d, 0, false)) {
+        return DISPUTE_GRACE;
+    }
+    return DISPUTE_STOPPED;
+}
+
+bool state_check_is_disputed(const struct state_check *d)
+{
+    return dispute_of(d) != DISPUTE_NONE;
 }
 
 bool state_check_was_confirmed(const struct state_check *d)
@@ -265,7 +299,5 @@ void state_check_tick(struct state_check *d)
 
 bool state_check_stops(const struct state_check *d)
 {
-    return d->corrupt ||
-           (state_check_is_disputed(d) &&
-            (d->disputed_s > STATE_CHECK_OVERDUE || !has_majority(d, 0, false)));
+    return d->corrupt || dispute_of(d) == DISPUTE_STOPPED;
 }

@@ -20,11 +20,21 @@
 #define DIVERGE_RING      4096 /* recent hashes; a power of two */
 #define STATE_CHECK_STEP  1024
 #define STATE_CHECK_VOTES 8 /* votes kept per member */
-/* A member is no longer counted if it has not agreed again after this many comparisons
- * with a differing member, or after a dispute of this many seconds. */
+/* The limit of both expiry counters: a member's `mismatches` and `disputed_s`. */
 #define STATE_CHECK_OVERDUE 8
 #define STATE_CHECK_FIRST_S 3 /* running members have reported their hashes by then */
 
+/* How another member's state compares with the local one.
+ *
+ *   From              Event                                               To
+ *   any               its hash is equal, at no index before a voter's     AGREES
+ *                     first mismatch
+ *   any               its hash is different                               DIFFERS
+ *   AGREES            more than STATE_CHECK_OVERDUE mismatches of other   EXPIRED
+ *                     members since it last agreed
+ *   EXPIRED, DIFFERS  its database was deleted                            UNKNOWN
+ *   any               a new member takes the slot; a local snapshot       UNKNOWN
+ *                     install */
 enum state_check_verdict {
     DIVERGE_UNKNOWN,
     DIVERGE_AGREES,
@@ -32,28 +42,50 @@ enum state_check_verdict {
     DIVERGE_DIFFERS,
 };
 
+/* Whether the local state is in dispute. This is computed from the verdicts, the current
+ * voters and disputed_s, because the voters can change at any time.
+ *
+ *   From              Event                                               To
+ *   NONE              a voter differs; a majority agreed only earlier     GRACE
+ *   NONE              a voter differs; no majority agrees                 STOPPED
+ *   GRACE             that majority is lost, or more than                 STOPPED
+ *                     STATE_CHECK_OVERDUE seconds pass
+ *   GRACE, STOPPED    a majority agrees at or after the mismatch, or no   NONE
+ *                     voter differs any more
+ *
+ * Only a tick in NONE resets disputed_s. Until it exceeds the limit, a change of voters
+ * can also restore the earlier majority, and with it GRACE. */
+enum state_check_dispute {
+    DISPUTE_NONE,
+    DISPUTE_GRACE, /* this member serves, but its state must not be copied */
+    DISPUTE_STOPPED,
+};
+
 struct state_check_point {
     uint64_t index; /* 0: none */
     uint64_t hash;
 };
 
+/* What is known about the member in a slot. Zeroed: nothing. */
+struct state_check_peer {
+    enum state_check_verdict verdict;
+    uint64_t judged_at;  /* index of the latest agreement, or of the first mismatch */
+    unsigned mismatches; /* with AGREES: of other members, since it last agreed */
+    struct state_check_point ahead; /* a report for an index that is not applied yet */
+    struct state_check_point votes[STATE_CHECK_VOTES];
+    unsigned n_votes; /* total received */
+};
+
 struct state_check {
     const struct membership *members;
-    struct state_check_point ring[DIVERGE_RING]; /* private: by index modulo its size */
-    uint64_t applied;                            /* private: the newest in the ring */
-    /* Private, by member slot: the last report, and its point if that is still ahead of
-     * the local applied index. */
-    enum state_check_verdict verdicts[LIMIT_MEMBERS];
-    struct state_check_point ahead[LIMIT_MEMBERS];
-    uint64_t judged_at[LIMIT_MEMBERS]; /* private: latest agreement, or first mismatch */
-    unsigned overdue[LIMIT_MEMBERS];   /* private: since it last agreed */
-    struct state_check_point votes[LIMIT_MEMBERS][STATE_CHECK_VOTES]; /* private */
-    unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
-    uint64_t outvoted;               /* private: at this index, or 0 */
-    unsigned outvoters;              /* private: bit mask of their slots */
-    uint64_t age_s;                  /* private: since the start or the last snapshot */
-    uint64_t disputed_s;             /* private: duration of the current dispute */
-    bool corrupt;                    /* private: a rescan of local rows failed */
+    struct state_check_point ring[DIVERGE_RING];  /* private: by index modulo its size */
+    uint64_t applied;                             /* private: the newest in the ring */
+    struct state_check_peer peers[LIMIT_MEMBERS]; /* private: by member slot */
+    uint64_t outvoted;                            /* private: at this index, or 0 */
+    unsigned outvoters;                           /* private: bit mask of their slots */
+    uint64_t age_s;      /* private: since the start or the last snapshot */
+    uint64_t disputed_s; /* private: duration of the current dispute */
+    bool corrupt;        /* private: a rescan of local rows failed */
 };
 
 void state_check_init(struct state_check *d, const struct membership *members);

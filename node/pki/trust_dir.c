@@ -484,6 +484,18 @@ struct slice trust_dir_issuer(const Kvd__V1__Authority *authority)
                          : authority->ca);
 }
 
+static bool has_ca(const Kvd__V1__Authority *authority, ProtobufCBinaryData id)
+{
+    return id.len == KEY_ID_SIZE &&
+           (slice_eq(api_slice(id), api_slice(authority->ca_id)) ||
+            slice_eq(api_slice(id), api_slice(authority->next_ca_id)));
+}
+
+bool trust_dir_shares_ca(const Kvd__V1__Authority *a, const Kvd__V1__Authority *b)
+{
+    return has_ca(a, b->ca_id) || has_ca(b, a->ca_id);
+}
+
 static int derive(const char *dir, const Kvd__V1__Authority *authority,
                   const struct trust_subject *subject, int64_t now_s, struct err *err)
 {

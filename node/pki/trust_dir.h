@@ -14,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "api/bytes.h"
 #include "base/arena.h"
 #include "base/err.h"
 #include "base/limits.h"
@@ -78,6 +79,16 @@ uint32_t trust_dir_lifetime_s(const Kvd__V1__Authority *authority);
 
 /* The DER certificate of the CA that signs members' certificates. */
 struct slice trust_dir_issuer(const Kvd__V1__Authority *authority);
+
+/* Whether the CA of one is the CA or next CA of the other. A malformed ID matches none.
+ */
+bool trust_dir_shares_ca(const Kvd__V1__Authority *a, const Kvd__V1__Authority *b);
+
+/* A key ID as a field of a message; borrows. */
+static inline ProtobufCBinaryData key_id_bytes(const uint8_t *id)
+{
+    return api_bytes(slice_of(id, KEY_ID_SIZE));
+}
 
 /* For tests only: replaces the real disk. */
 void trust_dir_set_disk(struct disk *disk);

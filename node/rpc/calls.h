@@ -46,6 +46,9 @@ struct call_events {
     /* Streams of replies: what a read of the state gave, gone after this function or
      * call_send_read. NULL: the call ends with it. */
     void (*on_read)(struct call *call, enum api_status status, ProtobufCMessage *reply);
+    /* Streams of replies: asked before each further message of a call_send_read. Any
+     * other status than API_OK ends the call. */
+    enum api_status (*may_continue)(struct call *call);
     /* A read gate did not open; the call goes on, or ends with what status the handler
      * thinks right. NULL: it ends with that of the gate. */
     void (*on_read_failed)(struct call *call);

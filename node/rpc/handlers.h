@@ -93,6 +93,9 @@ void rpc_list_timelines(struct call *call);
 void rpc_new_request_id(struct call *call);
 void rpc_advance_revision(struct call *call);
 
+/* node/maintenance/rpc_replay.c */
+void rpc_replay(struct call *call);
+
 /* rpc_sharing.c */
 void rpc_change_sharing(struct call *call);
 void rpc_list_quotas(struct call *call);

@@ -29,7 +29,7 @@ static bool is_committed(const struct call *call)
     }
     /* The leader does not replicate a removal to the removed member. */
     return (configuration.n > 0 && member == NULL) ||
-           (id == node->members.self && node->following.dismissed);
+           (id == node->members.self && node->members_view.dismissed);
 }
 
 /* An earlier call changed the member list, and the configuration has yet to follow. */
@@ -70,7 +70,7 @@ static void poll_configuration(struct call *call)
     const struct node *node = call->node;
 
     if (is_committed(call)) {
-        RARE_PATH_IF(node->following.dismissed, "a member confirms its own removal");
+        RARE_PATH_IF(node->members_view.dismissed, "a member confirms its own removal");
         call->build(call);
     } else if (call->method != RPC_Cluster_MemberRemove &&
                kv_member(node->kv, member_of(call)) == NULL) {

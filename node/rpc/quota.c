@@ -3,6 +3,7 @@
 #include "api/bytes.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "base/prefix.h"
 
 #define PUT_OVERHEAD   256 /* in addition to key and value, as in etcd */
 #define LEASE_OVERHEAD 64
@@ -26,6 +27,10 @@
 /* A user's leases get the same shares. Each counts as more than it takes on disk or in
  * memory. */
 #define OWNED_LEASE_BYTES 256
+
+/* The switch of a configuration release; its record lists up to 64 pointers. */
+#define SWITCH_POINTER "/current"
+#define SWITCH_BYTES   (64 * KIB)
 
 /* ---- request sizes ---- */
 
@@ -82,11 +87,55 @@ static size_t cost_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req,
     return success > failure ? success : failure;
 }
 
+/* Is the key the pointer, a pointer for some hosts, or a record of the release log? */
+static bool is_switch_key(struct slice key, struct slice pointer)
+{
+    struct slice rest;
+
+    if (!slice_starts_with(key, pointer)) {
+        return false;
+    }
+    rest = slice_of(key.ptr + pointer.len, key.len - pointer.len);
+    return rest.len == 0 || rest.ptr[0] == '@' ||
+           slice_starts_with(rest, slice_str(".log/"));
+}
+
+/* Recognizes the transaction of kvctl release rollback and switch: it compares the range
+ * PREFIX/current* first and puts only such keys (docs/configuration.md). */
+static bool is_release_switch(const Etcdserverpb__TxnRequest *req)
+{
+    const struct slice name = slice_str(SWITCH_POINTER);
+    struct slice pointer;
+
+    if (req->n_compare == 0 || req->compare[0]->range_end.len == 0 ||
+        req->n_failure > 0) {
+        return false;
+    }
+    pointer = api_slice(req->compare[0]->key);
+    if (pointer.len < name.len ||
+        !slice_eq(slice_of(pointer.ptr + pointer.len - name.len, name.len), name)) {
+        return false;
+    }
+    for (size_t i = 0; i < req->n_success; i++) {
+        const Etcdserverpb__RequestOp *op = req->success[i];
+
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN ||
+            (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT &&
+             !is_switch_key(api_slice(op->request_put->key), pointer))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 struct quota_need quota_need_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req)
 {
     bool leased = true;
     size_t cost = cost_txn(kv, req, &leased);
 
+    if (cost <= SWITCH_BYTES && is_release_switch(req)) {
+        return (struct quota_need){cost, true};
+    }
     return need_of(cost, leased);
 }
 

@@ -2,9 +2,9 @@
  * enters the Raft log.
  *
  * Deletes, compaction and lease renewals are never rejected. A reserve above the quota
- * keeps leases, locks, elections and service registration working while an operator frees
- * space. The alarm is raised when a write does not fit and clears automatically when
- * space is available. */
+ * keeps leases, locks, elections, service registration and the rollback of configuration
+ * releases working while an operator frees space. The alarm is raised when a write does
+ * not fit and clears automatically when space is available. */
 #ifndef KVD_NODE_RPC_QUOTA_H
 #define KVD_NODE_RPC_QUOTA_H
 
@@ -20,7 +20,7 @@
 /* What a request adds to the database. */
 struct quota_need {
     size_t bytes; /* estimate; 0: never rejected */
-    bool passing; /* small and bound to a lease; may use the reserve */
+    bool passing; /* small, and leased or a release switch; may use the reserve */
 };
 
 struct quota_need quota_need_put(const struct kv *kv,

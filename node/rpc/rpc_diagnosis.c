@@ -68,12 +68,15 @@ static void reply_notes(struct call *call)
     const struct notes_call *notes_call = call->owner;
     const struct node *node = call->node;
     Kvd__V1__NotesResponse reply = KVD__V1__NOTES_RESPONSE__INIT;
+    const Kvd__Command__Recoveries *recoveries = kv_recoveries(node->kv, &call->arena);
 
     for (size_t i = 0; i < notes_call->query.n; i++) {
         hide_unreadable_keys(call, notes_call->query.found[i]);
     }
     reply.notes = notes_call->query.found;
     reply.n_notes = notes_call->query.n;
+    reply.recoveries = recoveries->items;
+    reply.n_recoveries = recoveries->n_items;
     reply.reach_ms = notes_call->query.reach_ms;
     reply.wall_ms = env_wall_ms(node->env);
     reply.cluster_ms = kv_cluster_ms(node->kv);
@@ -184,6 +187,7 @@ static Kvd__V1__Vitals *encode_vitals(struct call *call, const Kvd__Peer__Vitals
     out->backup_ms = vitals->backup_ms;
     out->backup_fails = vitals->backup_fails;
     out->backup_gap = vitals->backup_gap;
+    out->restorable = vitals->restorable; /* borrowed until the reply is encoded */
     return out;
 }
 
@@ -317,12 +321,12 @@ void rpc_report(struct call *call)
     Kvd__V1__ReportResponse reply = KVD__V1__REPORT_RESPONSE__INIT;
     Kvd__V1__WriteLatency latency = KVD__V1__WRITE_LATENCY__INIT;
     struct process_facts process;
-    Kvd__Peer__Vitals vitals;
+    struct vitals_message vitals;
 
     slow_call_report(node, &latency);
     reply.write_latency = &latency;
     vitals_get_own(node, &vitals);
-    reply.vitals = encode_vitals(call, &vitals);
+    reply.vitals = encode_vitals(call, &vitals.message);
     process_read(&process);
     reply.name = (char *)node->config->name;
     reply.version = (char *)KVD_VERSION;

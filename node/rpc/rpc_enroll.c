@@ -14,6 +14,7 @@
 #include "kv/trust/trust.h"
 #include "node/config/config_value.h"
 #include "node/node_parts.h"
+#include "node/pki/trust_dir.h"
 #include "node/rpc/dial_back.h"
 #include "node/rpc/enroll_reply.h"
 #include "node/rpc/enroll_request.h"
@@ -38,11 +39,6 @@ struct enrollment {
 };
 
 static void evaluate(struct call *call);
-
-static ProtobufCBinaryData id_bytes(const uint8_t *id)
-{
-    return api_bytes(slice_of(id, KEY_ID_SIZE));
-}
 
 static bool certifies_caller(const struct enrollment *e)
 {
@@ -116,7 +112,7 @@ static void confirm(struct call *call)
     Kvd__Command__TrustConfirm *command = arena_alloc(&call->arena, sizeof(*command));
 
     kvd__command__trust_confirm__init(command);
-    command->key = id_bytes(e->caller);
+    command->key = key_id_bytes(e->caller);
     command->next_ca_id = e->req->installed_ca_id;
     command->progress = KVD__V1__LISTED_KEY__PROGRESS__PRESENTS;
     call_pause(call, CONFIRM_WAIT_MS, reply_if_listed); /* unless it is applied first */
@@ -197,11 +193,11 @@ static enum api_status prepare(struct call *call, const Kvd__V1__Invitation *inv
         return API_TRUST_BAD_REQUEST;
     }
     kvd__command__trust_enroll__init(&e->command);
-    e->command.caller = id_bytes(e->caller);
-    e->command.user_key = id_bytes(e->user_key);
+    e->command.caller = key_id_bytes(e->caller);
+    e->command.user_key = key_id_bytes(e->user_key);
     e->command.host = e->req->host;
     if (invitation != NULL) {
-        e->command.invitation = id_bytes(e->invitation);
+        e->command.invitation = key_id_bytes(e->invitation);
     }
     if (invitation != NULL && joins) {
         describe_member(call, invitation->replace);

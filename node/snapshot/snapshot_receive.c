@@ -192,7 +192,8 @@ static const struct stream_events events = {
  * asked first, then that of the others, one after the other. NULL: there are none. */
 static const struct member *choose(struct snapshot_receive *fetch)
 {
-    uint64_t first = fetch->need.first;
+    /* Only the sender retains its log for a transfer, and only the leader's log helps. */
+    uint64_t first = fetch->was_too_slow ? fetch->need.leader : fetch->need.first;
     const struct membership *members = fetch->options.self->members;
     const struct member *chosen = membership_find(members, fetch->source);
 
@@ -647,6 +648,7 @@ void snapshot_receive_continue(struct snapshot_receive *fetch,
         return;
     }
     if (need->index == 0 || is_stale(fetch)) {
+        fetch->was_too_slow = need->index != 0;
         stop(fetch);
     }
     if (fetch->state == FETCH_LOADING) {

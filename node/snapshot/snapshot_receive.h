@@ -40,9 +40,10 @@ enum fetch_state {
 struct fetch_need {
     uint64_t
         index; /* a state as of this index or later; 0: none, what was begun is dropped */
-    uint64_t term;  /* of that entry, if it is known to be committed; else 0 */
-    uint64_t first; /* who is asked first; 0: nobody knows */
-    bool urgent;    /* nobody is served meanwhile, so there is nobody to step back for */
+    uint64_t term;   /* of that entry, if it is known to be committed; else 0 */
+    uint64_t first;  /* who is asked first; 0: nobody knows */
+    uint64_t leader; /* takes the place of first after a transfer was too slow */
+    bool urgent;     /* nobody is served meanwhile, so there is nobody to step back for */
 };
 
 struct snapshot_receive_options {
@@ -82,6 +83,7 @@ struct snapshot_receive {
     size_t next;          /* place of the member that is asked next */
     size_t next_url;      /* of the source */
     unsigned failures;    /* in a row, with this source */
+    bool was_too_slow;    /* the leader truncated the entries that follow a snapshot */
     uint64_t generation;  /* see peer_trust_generation */
     struct stream *stream;
     bool ended;    /* the stream's last event came */

@@ -68,6 +68,7 @@ export function membersOf({status, report, members}, before) {
         .map((member) => {
             const peer = peers.get(member.ID) || {};
             const self = member.ID === own;
+            const vitals = self ? report.vitals : peer.reachable && peer.vitals;
             const applied = Number((self ? status.raftAppliedIndex : peer.applied_index) || 0);
             return {
                 id: member.ID,
@@ -79,7 +80,8 @@ export function membersOf({status, report, members}, before) {
                 here: self || Boolean(peer.reachable),
                 sinceMs: Number(peer.since_ms || 0),
                 behind: applied ? Math.max(0, before - applied) : null,
-                vitals: vitalsOf(self ? report.vitals : peer.reachable && peer.vitals, report),
+                vitals: vitalsOf(vitals, report),
+                backups: vitals && {enabled: vitals.backup_enabled, restorable: vitals.restorable},
                 troubles: [
                     peer.disk_full && "disk is full",
                     peer.disk_stalled && "disk is stalled",
@@ -237,6 +239,8 @@ export function assess(polled, rows) {
 const lengthOf = (ms) => (ms < 1000 ? ms + " ms" : spanOf(ms));
 const lasted = (note) => (note.lasted_ms ? " for " + lengthOf(Number(note.lasted_ms)) : "");
 
+const changed = (what) => (note) => ["Member " + plain(note.text || "") + " " + what];
+
 const MESSAGES = {
     NOTE_STARTED: (note, name) => [name(null) + " started with kvd " + note.text],
     NOTE_STOPPED: (note, name) => [name(null) + " was stopped"],
@@ -260,19 +264,49 @@ const MESSAGES = {
         "warn",
     ],
     NOTE_BACKUP: () => ["Backup created"],
+    NOTE_MEMBER_ADDED: changed("was added"),
+    NOTE_MEMBER_REMOVED: changed("was removed"),
+    NOTE_MEMBER_PROMOTED: changed("was promoted to a voter"),
+    NOTE_MEMBER_UPDATED: changed("got new peer URLs"),
 };
 
-// The newest first: {atMs, text, level}.
-export function timelineOf(notes, rows, self) {
+const recoveryEvent = (recovery) => ({
+    atMs: Number(recovery.at_ms),
+    text:
+        "Forced recovery from " +
+        (recovery.from_survivor ? "a survivor" : "a backup") +
+        " with revision " +
+        Number(recovery.revision || 0).toLocaleString("en"),
+    level: "warn",
+    major: true,
+});
+
+// A member records a replicated change again if it applies the entry again after a crash.
+function withoutRepeats(notes) {
+    const seen = new Set();
+    return notes.filter((note) => {
+        const key = [note.index, note.kind, note.member].join();
+        return !note.index || (!seen.has(key) && seen.add(key));
+    });
+}
+
+// The newest first: {atMs, text, level, major}. Recoveries and membership changes are major.
+export function timelineOf(notes, rows, self, recoveries = []) {
     const name = (id) => {
         const row = rows.find((one) => one.id === id);
         return id === null ? self : row && row.name ? row.name : "A removed member";
     };
-    return (notes || [])
+    const events = withoutRepeats(notes || [])
         .filter((note) => MESSAGES[note.kind])
         .map((note) => {
             const [text, level = "good"] = MESSAGES[note.kind](note, name);
-            return {atMs: Number(note.at_ms), text, level};
-        })
-        .reverse();
+            const major = note.kind.startsWith("NOTE_MEMBER_");
+            return {atMs: Number(note.at_ms), text, level, major};
+        });
+    // The journal keeps its order, because the clock may have been set back.
+    for (const event of recoveries.map(recoveryEvent)) {
+        const later = events.findIndex(({atMs}) => atMs >= event.atMs);
+        events.splice(later < 0 ? events.length : later, 0, event);
+    }
+    return events.reverse();
 }

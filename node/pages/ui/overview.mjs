@@ -6,6 +6,7 @@ import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
 import {timelineOf} from "./health.mjs";
 import {ago, badge, card, drawUnknown, hostOf, link, nowMs, table} from "./parts.mjs";
+import {restorableOf} from "./restorable.mjs";
 
 const SHOWN = 12;
 const DAY_MS = 86400e3;
@@ -78,6 +79,32 @@ const vitalsCard = (rows) =>
         table(["Name", "Free disk space", "Certificate", "Backup"], rows.map(drawVitals)),
     );
 
+const timeOf = (ms) =>
+    h("time", {datetime: new Date(ms).toISOString()}, new Date(ms).toLocaleString());
+
+// Whole seconds are shown, and all of the first and the last one should be restorable.
+function drawPeriod({fromMs, toMs, gap}) {
+    const firstMs = gap ? fromMs : Math.min(fromMs + 999, toMs);
+    return h(
+        "p",
+        {class: gap ? "warn" : ""},
+        gap ? "Gap, not restorable: " : "Restorable: ",
+        timeOf(firstMs),
+        " to ",
+        toMs ? timeOf(gap ? toMs : Math.max(toMs - 999, firstMs)) : "now",
+    );
+}
+
+const restorableCard = (restorable) =>
+    restorable &&
+    card(
+        "Point-in-time recovery",
+        restorable.periods.length
+            ? restorable.periods.map(drawPeriod)
+            : h("p", {class: "warn"}, "No restorable period is known."),
+        restorable.remarks.map((text) => h("p", {class: "quiet"}, text)),
+    );
+
 function meter(label, used, all, text) {
     return [
         h("dt", {}, label),
@@ -127,7 +154,7 @@ function selfCard({report, status}) {
     );
 }
 
-// The timeline is null until it has been read.
+// The timeline is null until it has been read. Routine events never displace major ones.
 function timelineCard(timeline) {
     return card(
         "Recent events",
@@ -140,7 +167,7 @@ function timelineCard(timeline) {
                       "tbody",
                       {},
                       timeline
-                          .slice(0, SHOWN)
+                          .filter((note, i) => i < SHOWN || note.major)
                           .map((note) =>
                               h(
                                   "tr",
@@ -183,7 +210,7 @@ const drawVerdict = (verdict, rows) =>
 
 export function overview(app) {
     let changes = null;
-    let notes = null;
+    let journal = null;
 
     async function read() {
         changes = await readChanges(app.ranges);
@@ -191,9 +218,10 @@ export function overview(app) {
     }
 
     async function readNotes() {
-        const reply = await call("kvd/diagnosis/notes", {since_ms: Math.round(nowMs() - DAY_MS)});
-        notes = reply.notes || [];
+        journal = await call("kvd/diagnosis/notes", {since_ms: Math.round(nowMs() - DAY_MS)});
     }
+
+    const timeline = (rows, self) => timelineOf(journal.notes, rows, self, journal.recoveries);
 
     function draw() {
         const {verdict, polled, rows} = app;
@@ -208,6 +236,7 @@ export function overview(app) {
                         {},
                         membersCard(rows, verdict.leader),
                         vitalsCard(rows),
+                        restorableCard(restorableOf(rows, Number(polled.report.wall_ms))),
                         selfCard(polled),
                     ),
                     h(
@@ -220,7 +249,7 @@ export function overview(app) {
                                 ? drawChanges(changes, SHOWN)
                                 : h("p", {class: "quiet"}, "Loading ..."),
                         ),
-                        timelineCard(notes && timelineOf(notes, rows, polled.report.name)),
+                        timelineCard(journal && timeline(rows, polled.report.name)),
                     ),
                 ),
             ]

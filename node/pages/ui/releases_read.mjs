@@ -73,9 +73,10 @@ function hostOf(name, kv, pointers) {
     const [release, wanted, trying] = [report.release, report.wanted, report.trying].map(bytesOf);
     const ids = assigned(name, listOf(report.labels).map(bytesOf), pointers);
     const known = ["runs", "refused", "failed", "waits"].includes(report.state);
+    const unread = report.state === "refused" && !wanted; // it cannot even read its pointer
     const pending =
         trying ||
-        !(ids.length > 0 ? ids : [""]).includes(wanted) ||
+        !(unread || (ids.length > 0 ? ids : [""]).includes(wanted)) ||
         (report.state === "runs" && release !== wanted);
     const state = pending ? "pending" : known ? report.state : "unknown";
     const why = stringOf(report.why);

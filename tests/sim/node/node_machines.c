@@ -127,7 +127,7 @@ void node_member_lose_disk(struct node_member *member)
 bool node_member_may_move(const struct node_member *member)
 {
     return node_member_is_up(member) && !member->stopping && !member->doomed &&
-           roster_idle(&member->node->following.roster) &&
+           roster_idle(&member->node->members_view.roster) &&
            roster_exists(sim_disk_as_disk(member->disk), member->config.data_dir);
 }
 

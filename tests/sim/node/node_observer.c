@@ -340,7 +340,7 @@ static void check_dismissal(const struct node_observer *observer,
     const struct raftlog_member *self =
         raftlog_find_member(&observer->configuration, member->node->members.self);
 
-    if (member->node->following.dismissed && self != NULL &&
+    if (member->node->members_view.dismissed && self != NULL &&
         self->role == RAFTLOG_VOTER) {
         fail(member, "is dismissed, but votes in the committed configuration %" PRIu64,
              observer->configuration.index);

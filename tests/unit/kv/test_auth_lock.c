@@ -86,6 +86,16 @@ Test(auth_lock, locks_need_write_of_the_keys_under_their_name)
     cr_expect_eq(kv_auth_may_lock(fx.kv, "ann", KV_AUTH_READ, slice_str("b")), API_OK);
 }
 
+Test(auth_lock, permission_for_some_keys_of_a_lock_is_not_enough)
+{
+    act_as(&fx, "root");
+    cr_assert_eq(role_grant(&fx, "ann", WRITE, "p/", "p/z"), API_OK);
+    act_as(&fx, "ann");
+    cr_expect_eq(try_acquire("p", 1), API_PERMISSION_DENIED);
+    cr_expect_eq(kv_auth_may_lock(fx.kv, "ann", KV_AUTH_WRITE, (struct slice){0}),
+                 API_PERMISSION_DENIED);
+}
+
 Test(auth_lock, forced_release_needs_read_and_write)
 {
     act_as(&fx, "root");

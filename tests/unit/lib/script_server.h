@@ -53,6 +53,7 @@ struct script_server {
     size_t n_steps;
     script_cb heard; /* or NULL */
     size_t n_connections;
+    _Atomic size_t n_closed;
     SSL_CTX *tls; /* NULL: plain text */
     SSL *ssl;     /* of the connection */
     int listener;
@@ -273,6 +274,7 @@ static void *script_run(void *arg)
         SSL_free(s->ssl);
         s->ssl = NULL;
         close(fd);
+        s->n_closed++;
     }
     return NULL;
 }

@@ -21,10 +21,11 @@ static struct script_server a, b;
 static const char *user; /* NULL: nobody */
 
 /* Generous, except in tests that wait for a timeout. */
-#define SHORT_TIMEOUT_MS 700
+#define SHORT_TIMEOUT_MS 2000
 static int command_timeout_ms = 20000;
 
-/* A client of servers on these ports; 0: none. */
+/* A client of servers on these ports; 0: none. Its endpoints are fixed, because a request
+ * for the members would use up a step of the script. */
 
 static struct client *client_of(int first, int second)
 {
@@ -46,6 +47,7 @@ static struct client *client_of(int first, int second)
     cr_assert_eq(
         client_open(&(struct client_options){.endpoints = endpoints,
                                              .n_endpoints = n,
+                                             .fixed = true,
                                              .credentials = {user, "secret"},
                                              .dial_timeout_ms = 20000,
                                              .command_timeout_ms = command_timeout_ms},
@@ -392,7 +394,9 @@ Test(client, a_connection_that_died_between_calls_is_replaced_before_a_write)
     client = client_of(a.port, 0);
 
     cr_assert_eq(put(client), 0);
-    usleep(50000);
+    for (int i = 0; i < 20000 && a.n_closed == 0; i++) {
+        usleep(1000);
+    }
     cr_assert_eq(put(client), 0);
 
     cr_assert_eq(a.n_calls, 2);
@@ -484,7 +488,7 @@ Test(client, threads_share_a_connection)
         pthread_join(threads[i], NULL);
     }
 
-    cr_assert_geq(a.n_calls, 1200, "it may ask for the members, too");
+    cr_assert_geq(a.n_calls, 1200);
     cr_assert_eq(a.n_connections, 1);
     finish(client);
     script_stop(&a);
@@ -499,7 +503,10 @@ static void *cancel_soon(void *arg)
 {
     struct canceling *it = arg;
 
-    usleep(100000);
+    for (int i = 0; i < 20000 && __atomic_load_n(&a.n_calls, __ATOMIC_RELAXED) == 0;
+         i++) {
+        usleep(1000);
+    }
     atomic_store(&it->canceled, true);
     client_cancel(it->client);
     return NULL;

@@ -8,9 +8,11 @@
 struct counted {
     struct dispatch_job job;
     struct dispatch *dispatch;
+    atomic_int n_starts;
     atomic_int n_runs;
     atomic_int n_frees;
     atomic_bool inside;
+    atomic_bool blocked; /* a run does not end while it is set */
     int hold_us;
     bool remove_inside;
 };
@@ -20,6 +22,10 @@ static void run(struct dispatch_job *job)
     struct counted *counted = container_of(job, struct counted, job);
 
     atomic_store(&counted->inside, true);
+    atomic_fetch_add(&counted->n_starts, 1);
+    while (atomic_load(&counted->blocked)) {
+        usleep(1000);
+    }
     usleep((useconds_t)counted->hold_us);
     atomic_fetch_add(&counted->n_runs, 1);
     if (counted->remove_inside) {
@@ -53,13 +59,12 @@ Test(dispatch, a_job_submitted_while_it_runs_runs_once_more)
     struct counted counted;
 
     counted_init(&counted, dispatch);
-    counted.hold_us = 50000;
+    atomic_store(&counted.blocked, true);
     dispatch_submit(dispatch, &counted.job);
-    while (!atomic_load(&counted.inside)) {
-        usleep(1000);
-    }
+    wait_for(&counted.n_starts, 1);
     dispatch_submit(dispatch, &counted.job);
     dispatch_submit(dispatch, &counted.job);
+    atomic_store(&counted.blocked, false);
     wait_for(&counted.n_runs, 2);
     usleep(100000);
 
@@ -76,9 +81,7 @@ Test(dispatch, a_removal_waits_for_a_run_and_is_final)
     counted_init(&counted, dispatch);
     counted.hold_us = 100000;
     dispatch_submit(dispatch, &counted.job);
-    while (!atomic_load(&counted.inside)) {
-        usleep(1000);
-    }
+    wait_for(&counted.n_starts, 1);
 
     cr_assert(dispatch_remove(dispatch, &counted.job));
 

@@ -1,22 +1,72 @@
 /* Leases by the client's own clock: when they are renewed, and when their loss is told.
- */
+ * The tests set that clock, so nothing depends on the machine's speed. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/syscall.h>
+#include <time.h>
 
 #include "api/decode.h"
 #include "cli/lib/kvd.h"
+#include "cli/lib/kvd_parts.h"
 #include "cli/lib/socket.h"
 #include "rpc.pb-c.h"
 #include "script_server.h"
+
+#define BEGAN_MS    1000000
+#define INTERVAL_MS 666  /* between renewals: a third of the TTL of 2 s */
+#define OVERDUE_MS  333  /* a sixth of the TTL */
+#define USABLE_MS   1600 /* the TTL without the margin, which is a fifth of it */
+
+#define AWAIT(condition)                                                                 \
+    for (int pauses = 0; !(condition); pauses++) {                                       \
+        cr_assert_lt(pauses, 30000, "never true: %s", #condition);                       \
+        usleep(1000);                                                                    \
+    }
 
 static struct script_server a, b;
 static struct kvd_client *client;
 static struct kvd_error err;
 static atomic_llong lost_ms; /* 0: not told */
 static atomic_int n_renewals;
-static int answers; /* to so many renewals */
-static int ttl_s;   /* in these answers */
+static int answers;          /* to so many renewals */
+static int ttl_s;            /* in these answers */
+static atomic_int n_ignored; /* renewals */
+static atomic_llong now_ms = BEGAN_MS;
+static atomic_bool timers_ran;
+
+/* Overrides libc's function for the clock of clock_ms. */
+int clock_gettime(clockid_t clock, struct timespec *time)
+{
+    int64_t ms = atomic_load(&now_ms);
+
+    if (clock != CLOCK_BOOTTIME) {
+        return (int)syscall(SYS_clock_gettime, clock, time);
+    }
+    *time = (struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+    return 0;
+}
+
+static void on_last_timer(struct io_task *task)
+{
+    atomic_store(&timers_ran, true);
+}
+
+static void add_last_timer(void *task)
+{
+    io_set_timer(client_io(kvd_inner(client)), task, clock_ms());
+}
+
+/* Returns when the timers that are due by then have run. */
+static void advance(int64_t ms)
+{
+    static struct io_task last = {.run = on_last_timer};
+
+    atomic_store(&timers_ran, false);
+    atomic_fetch_add(&now_ms, ms);
+    io_run(client_io(kvd_inner(client)), add_last_timer, &last);
+    AWAIT(atomic_load(&timers_ran));
+}
 
 static void on_lost(void *owner, const struct kvd_error *why)
 {
@@ -77,26 +127,31 @@ static struct kvd_lease *open_lease(void)
     return lease;
 }
 
-static void wait_for_loss(int64_t until_ms)
+static void expect_renewal(struct kvd_lease *lease)
 {
-    while (atomic_load(&lost_ms) == 0 && clock_ms() < until_ms) {
-        usleep(5000);
-    }
+    advance(INTERVAL_MS);
+    AWAIT(kvd_lease_left_ms(lease) == USABLE_MS);
+}
+
+static void expect_loss(struct kvd_lease *lease)
+{
+    advance(USABLE_MS - 1);
+    cr_assert_eq(kvd_lease_left_ms(lease), 1);
+    cr_assert_eq(atomic_load(&lost_ms), 0);
+    advance(1);
+    AWAIT(atomic_load(&lost_ms) != 0);
+    cr_assert_eq(kvd_lease_left_ms(lease), 0);
 }
 
 Test(kvd_lease, the_loss_is_told_a_margin_before_the_lease_can_have_ended)
 {
-    int64_t began_ms = clock_ms();
     struct kvd_lease *lease;
 
     open_client(serve, NULL); /* which answers no renewal */
     lease = open_lease();
-    wait_for_loss(began_ms + 5000);
 
-    /* TTL 2 s, margin a fifth of it. The grant was sent after began_ms. */
-    cr_assert_geq(atomic_load(&lost_ms), began_ms + 1600);
-    cr_assert_lt(atomic_load(&lost_ms), began_ms + 2000);
-    cr_assert_eq(kvd_lease_left_ms(lease), 0);
+    expect_loss(lease);
+
     kvd_lease_close(lease, NULL);
     kvd_close(client);
     script_stop(&a);
@@ -104,20 +159,18 @@ Test(kvd_lease, the_loss_is_told_a_margin_before_the_lease_can_have_ended)
 
 Test(kvd_lease, renewals_that_are_answered_move_the_loss)
 {
-    int64_t began_ms = clock_ms();
     struct kvd_lease *lease;
 
     answers = 3;
     ttl_s = 2;
     open_client(serve, NULL);
     lease = open_lease();
-    usleep(1000000);
-    cr_assert_gt(kvd_lease_left_ms(lease), 800);
-    wait_for_loss(began_ms + 8000);
+    for (int i = 0; i < answers; i++) {
+        expect_renewal(lease);
+    }
 
-    /* The last one that was answered was sent 3 x 2/3 s after the grant. */
-    cr_assert_geq(atomic_load(&lost_ms), began_ms + 2000 + 1550);
-    cr_assert_lt(atomic_load(&lost_ms), began_ms + 2000 + 2000);
+    expect_loss(lease);
+
     kvd_lease_close(lease, NULL);
     kvd_close(client);
     script_stop(&a);
@@ -125,17 +178,15 @@ Test(kvd_lease, renewals_that_are_answered_move_the_loss)
 
 Test(kvd_lease, an_answer_without_time_left_is_told_at_once)
 {
-    int64_t began_ms = clock_ms();
     struct kvd_lease *lease;
 
     answers = 100;
     ttl_s = 0;
     open_client(serve, NULL);
     lease = open_lease();
-    wait_for_loss(began_ms + 5000);
+    advance(INTERVAL_MS);
 
-    cr_assert_gt(atomic_load(&lost_ms), 0);
-    cr_assert_lt(atomic_load(&lost_ms), began_ms + 1200);
+    AWAIT(atomic_load(&lost_ms) != 0);
     cr_assert_eq(kvd_lease_close(lease, &err), KVD_NOT_FOUND);
     kvd_close(client);
     script_stop(&a);
@@ -146,6 +197,8 @@ static void grant_only(struct script_server *s, struct wire_call *call, const ch
 {
     if (strstr(path, "LeaseGrant") != NULL) {
         serve(s, call, path, message);
+    } else if (strstr(path, "LeaseKeepAlive") != NULL) {
+        atomic_fetch_add(&n_ignored, 1);
     }
 }
 
@@ -157,11 +210,15 @@ Test(kvd_lease, a_renewal_that_is_not_answered_is_asked_for_elsewhere)
     ttl_s = 2;
     open_client(grant_only, serve);
     lease = open_lease();
-    usleep(3500000);
+    advance(INTERVAL_MS);
+    AWAIT(atomic_load(&n_ignored) == 1);
+    advance(OVERDUE_MS);
 
+    AWAIT(kvd_lease_left_ms(lease) == USABLE_MS);
+    for (int i = 0; i < 3; i++) {
+        expect_renewal(lease);
+    }
     cr_assert_eq(atomic_load(&lost_ms), 0);
-    cr_assert_gt(kvd_lease_left_ms(lease), 500);
-    cr_assert_gt(atomic_load(&n_renewals), 2);
     kvd_lease_close(lease, NULL);
     kvd_close(client);
     script_stop(&a);
@@ -175,7 +232,8 @@ Test(kvd_lease, nothing_is_told_after_close)
     open_client(serve, NULL);
     lease = open_lease();
     kvd_lease_close(lease, NULL);
-    usleep(2200000);
+    advance(2200);
+    usleep(100000); /* for the thread that would report it */
 
     cr_assert_eq(atomic_load(&lost_ms), 0);
     kvd_close(client);

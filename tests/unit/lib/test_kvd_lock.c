@@ -111,7 +111,7 @@ static void serve_keep_alive(struct wire_call *call)
 
     if (!renew_none) {
         res.id = 77;
-        res.ttl = 2;
+        res.ttl = 60;
         script_send(call, &res.base);
     }
 }
@@ -127,7 +127,7 @@ static void serve(struct script_server *s, struct wire_call *call, const char *p
 
     if (strstr(path, "LeaseGrant") != NULL) {
         granted.id = 77;
-        granted.ttl = 2;
+        granted.ttl = renew_none ? 2 : 60;
         answer(call, &granted.base);
     } else if (strstr(path, "LeaseRevoke") != NULL) {
         n_revokes++;

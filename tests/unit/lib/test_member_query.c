@@ -9,7 +9,7 @@
 #include "rpc.pb-c.h"
 #include "script_server.h"
 
-#define LEARNED_MS 2500 /* discovery has run by then */
+#define LEARNED_MS 2500 /* discovery is due by then */
 
 static struct script_server a, b;
 static uint64_t cluster_of_b;
@@ -68,8 +68,8 @@ static int read_when_it_is_gone(bool fixed, struct err *err)
 {
     struct client_options options = {.n_endpoints = 1,
                                      .fixed = fixed,
-                                     .dial_timeout_ms = 2000,
-                                     .command_timeout_ms = 700};
+                                     .dial_timeout_ms = 20000,
+                                     .command_timeout_ms = 4000};
     struct endpoint ep;
     struct client *client;
     char text[64];
@@ -83,6 +83,9 @@ static int read_when_it_is_gone(bool fixed, struct err *err)
     cr_assert_eq(client_open(&options, &client, NULL), 0);
     cr_assert_eq(get(client, err), 0);
     nanosleep(&(struct timespec){LEARNED_MS / 1000, LEARNED_MS % 1000 * 1000000}, NULL);
+    for (int i = 0; i < 20000 && !fixed && atomic_load(&n_lists) == 0; i++) {
+        usleep(1000);
+    }
     cr_assert_eq(get(client, err), 0);
     cr_assert_eq(b.n_connections, 0, "the given server is there");
 

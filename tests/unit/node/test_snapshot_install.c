@@ -386,6 +386,30 @@ Test(snapshot_install, deleting_the_wrong_database_ends_a_tie)
     assert_equal();
 }
 
+/* The leader truncates its log several times during one transfer. */
+Test(snapshot_install, a_transfer_that_outlasts_the_retained_log_ends)
+{
+    uint32_t leader = leader_number();
+    uint32_t receiver = follower();
+
+    kill_member(receiver);
+    put_some(leader, 0);
+    for (uint32_t i = 1; i <= 3; i++) {
+        if (i != receiver) {
+            members[i].node->snapshot_install.server.options.rate = 20 * KIB;
+            snapshot_send_set_chunk(&members[i].node->snapshot_install.server, KIB);
+        }
+    }
+    start_member(receiver);
+    for (int round = 0; round < 30 && fetches(receiver) == 0; round++) {
+        put_some(leader, 0);
+    }
+
+    cr_assert_eq(fetches(receiver), 1);
+    cr_expect_not_null(strstr(said, "no longer needed"), "no transfer was too slow");
+    assert_equal();
+}
+
 /* ---- a receiver's trouble stays its own ---- */
 
 static struct snapshot_source *copy_of(uint32_t number)
@@ -434,6 +458,32 @@ Test(snapshot_install, a_slow_receiver_does_not_delay_the_senders_backup)
     run_until_ready();
     cr_expect_eq(members[sender].node->metrics.counters[METRIC_STATES_BROKEN], 0);
     cr_expect_eq(members[sender].node->metrics.counters[METRIC_STATES_SENT], 1);
+    assert_equal();
+}
+
+/* The receiver's view changes for the transfer alone, so its Raft links stay up. */
+Test(snapshot_install, a_transfer_is_discarded_when_its_sender_is_no_longer_trusted)
+{
+    static const struct trust_view trusts_nobody = {.lacks_key = true};
+    struct snapshot_install *install;
+    uint32_t sender;
+    uint32_t receiver;
+
+    begin_slow_transfer(&sender, &receiver);
+    install = &members[receiver].node->snapshot_install;
+    cr_assert_not_null(install->fetch.path);
+    install->self.trust.view = &trusts_nobody;
+    run_ms(3000);
+
+    cr_expect_not_null(strstr(said, "the snapshot sender's key is not listed"));
+    cr_expect_null(install->fetch.path);
+    cr_expect_eq(fetches(receiver), 0);
+
+    install->self.trust.view = &members[receiver].node->trust;
+    for (uint32_t i = 1; i <= 3; i++) {
+        members[i].node->snapshot_install.server.options.rate = GIB;
+    }
+    run_until_ready();
     assert_equal();
 }
 

@@ -96,8 +96,61 @@ Test(configuration, invalid_changes_are_rejected)
     cr_assert_eq(change(RAFTLOG_PROMOTE, 4), ERR_INVALID);
     cr_assert_eq(change(RAFTLOG_PROMOTE, rig_other(&rig, leader) % 3 + 1), ERR_INVALID);
     cr_assert_eq(change(RAFTLOG_ADD_LEARNER, leader), ERR_INVALID);
+    cr_assert_eq(change(RAFTLOG_ADD_LEARNER, 0), ERR_INVALID);
     cr_assert_eq(raftlog_change(rig.members[leader % 3 + 1].log, RAFTLOG_ADD_LEARNER, 4),
                  ERR_NOT_LEADER);
+}
+
+Test(configuration, a_full_cluster_accepts_no_learner)
+{
+    rig_open(&rig, "full", 1);
+    rig.members[1].backlog = SIZE_MAX; /* no links: the learners do not exist */
+    for (uint64_t id = 2; id <= LIMIT_MEMBERS; id++) {
+        must_change(RAFTLOG_ADD_LEARNER, id);
+    }
+
+    cr_assert_eq(change(RAFTLOG_ADD_LEARNER, LIMIT_MEMBERS + 1), ERR_INVALID);
+}
+
+Test(configuration, only_the_latest_nonmembers_are_remembered)
+{
+    enum { FIRST = 100, KEPT = 120, END = KEPT + LIMIT_MEMBERS };
+    Kvd__Peer__SlowSync report = KVD__PEER__SLOW_SYNC__INIT;
+    uint64_t expected = KEPT;
+
+    rig_open(&rig, "nonmembers", 1);
+    for (uint64_t id = FIRST; id < END; id++) {
+        rig_receive(&rig, id, 1, LINK_SLOW_SYNC, &report.base);
+    }
+    rig_round(&rig);
+
+    LIST_FOREACH (pos, &rig.members[1].log->nonmembers) {
+        cr_assert_eq(container_of(pos, struct peer, nonmember)->id, expected);
+        expected++;
+    }
+    cr_assert_eq(expected, END);
+}
+
+static bool count_entries_to_member_2(struct log_rig *seen, uint64_t from, uint64_t to,
+                                      const struct link_frame *frame)
+{
+    if (frame->type == LINK_APPEND_ENTRIES && to == 2) {
+        seen->counted += ((const Kvd__Peer__AppendEntries *)frame->message)->n_entries;
+    }
+    return true;
+}
+
+Test(configuration, a_new_learner_gets_no_old_entries_before_it_answers)
+{
+    open_with_first("probe", 1);
+    for (int i = 0; i < 20; i++) {
+        rig_propose(&rig, rig_elect(&rig), "x");
+    }
+    rig_isolate(&rig, 2, true);
+    rig.sees = count_entries_to_member_2;
+    must_change(RAFTLOG_ADD_LEARNER, 2);
+
+    cr_assert_eq(rig.counted, 0);
 }
 
 Test(configuration, a_learner_does_not_count)

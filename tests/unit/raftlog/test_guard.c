@@ -167,6 +167,18 @@ Test(guard, r1_a_message_wholly_of_the_prefix_becomes_a_heartbeat)
     cr_assert_eq(append.n_entries, 0);
 }
 
+/* Otherwise the leader's term for that entry would be replaced before it is compared. */
+Test(guard, r1_leaves_a_message_that_begins_at_the_anchor_alone)
+{
+    struct raft_append_entries append = {
+        .term = 9, .prev_log_index = 7, .prev_log_term = 8};
+
+    truncate_raft(7);
+    guard_strip(&guard, &raft, &append);
+
+    cr_assert_eq(append.prev_log_term, 8);
+}
+
 Test(guard, r1_leaves_other_messages_alone)
 {
     struct raft_append_entries old = {.term = 2, .prev_log_index = 1, .n_entries = 1};

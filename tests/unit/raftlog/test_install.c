@@ -1,6 +1,7 @@
 /* A member gets from another one the state that its log no longer leads to. */
 #include "raftlog/install.h"
 
+#include "raftlog/core.h"
 #include "tests/unit/raftlog/log_rig.h"
 
 #define KEPT 20
@@ -104,6 +105,19 @@ Test(install, a_member_that_was_away_for_too_long_learns_that_it_needs_a_state)
     cr_assert_eq(rig_status(&rig, leader).term, term, "it disturbs nobody");
     cr_assert_eq(rig_status(&rig, away).leader, leader);
     cr_assert_leq(rig.counted, 60, "told %u times", rig.counted);
+}
+
+Test(install, a_needed_index_is_accepted_up_to_the_largest_valid_one)
+{
+    const uint64_t largest = (uint64_t)1 << 62;
+    Kvd__Peer__NeedState need = KVD__PEER__NEED_STATE__INIT;
+
+    open_group("largest", 3);
+    need.term = rig_status(&rig, leader).term;
+    for (need.at_least = largest; need.at_least <= largest + 1; need.at_least++) {
+        rig_receive(&rig, leader, away, LINK_NEED_STATE, &need.base);
+        cr_assert_eq(rig_status(&rig, away).needs_state, largest);
+    }
 }
 
 Test(install, a_member_without_its_database_says_that_it_needs_a_state)
@@ -254,6 +268,52 @@ Test(install, a_state_that_the_log_holds_is_adopted)
     cr_assert_eq(rig.members[away].fatal[0], '\0');
 }
 
+/* The snapshot ends with an entry that the member has committed in another term. */
+static void install_contradiction(void)
+{
+    struct raftlog_status status;
+
+    rig_run(&rig, 3 * RIG_HEARTBEAT_MS);
+    status = rig_status(&rig, away);
+    cr_assert_eq(status.commit_index, status.last_index);
+    rig_enter_term(&rig, away, status.term + 1);
+    raftlog_install(log_of(away), &(struct raftlog_snapshot){.index = status.commit_index,
+                                                             .term = status.term + 1});
+    raftlog_turn(log_of(away));
+
+    cr_expect_eq(rig_status(&rig, away).first_index, status.first_index);
+    cr_expect_eq(rig_status(&rig, away).last_index, status.last_index);
+}
+
+Test(install, a_snapshot_that_contradicts_a_committed_entry_stops_the_member)
+{
+    open_group("contradicts", 3);
+    lose_database();
+    install_contradiction();
+
+    cr_expect_not_null(strstr(rig.members[away].fatal, "but it committed term"));
+}
+
+static bool has_diverged;
+
+static void note_diverged(void *owner, const char *why)
+{
+    has_diverged = strstr(why, "but it committed term") != NULL;
+}
+
+Test(install, an_owner_that_handles_a_contradiction_is_told_instead)
+{
+    static const struct raftlog_events events = {rig_send, rig_backlog, note_diverged};
+
+    open_group("diverged", 3);
+    lose_database();
+    log_of(away)->events = &events;
+    install_contradiction();
+
+    cr_expect(has_diverged);
+    cr_expect_str_empty(rig.members[away].fatal);
+}
+
 Test(install, a_state_is_adopted_without_any_leader)
 {
     open_group("alone", 3);
@@ -336,6 +396,32 @@ Test(install, an_entry_that_the_log_does_not_hold_is_not_learnt_as_committed)
     cr_assert_lt(rig_status(&rig, away).commit_index, needed);
     cr_assert_eq(raftlog_committed_term(log_of(away), rig_status(&rig, away).last_index),
                  0, "stored, but perhaps not committed");
+}
+
+Test(install, a_member_without_its_database_recalls_no_commit)
+{
+    struct raftlog_status status;
+
+    open_group("recall", 3);
+    lose_database();
+    status = rig_status(&rig, away);
+    cr_assert_lt(status.commit_index, status.last_index);
+
+    cr_assert_not(raftlog_recall_commit(log_of(away), status.last_index, status.term));
+    cr_assert_eq(rig_status(&rig, away).commit_index, status.commit_index);
+}
+
+Test(install, an_adopted_state_lets_the_log_be_truncated)
+{
+    open_group("durable", 3);
+    propose_some(300);
+    make_durable(leader);
+    rig_run(&rig, 2 * RIG_HEARTBEAT_MS);
+    cr_assert_eq(rig_status(&rig, away).first_index, 1);
+    rig_install(&rig, leader, away);
+    rig_run(&rig, 2 * RIG_HEARTBEAT_MS);
+
+    cr_assert_gt(rig_status(&rig, away).first_index, 200);
 }
 
 Test(install, a_state_beyond_the_log_waits_for_a_leader)

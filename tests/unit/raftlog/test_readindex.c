@@ -349,3 +349,16 @@ Test(readindex, answers_to_another_life_do_not_match)
 
     cr_assert_eq(gates[0].rc, PENDING);
 }
+
+Test(readindex, an_answered_follower_has_no_deadline)
+{
+    uint64_t follower;
+
+    rig_open(&rig, "idle", 3);
+    follower = rig_other(&rig, rig_elect(&rig));
+    ask(&gates[0], follower);
+    rig_run(&rig, 6);
+
+    cr_assert_eq(gates[0].rc, 0);
+    cr_assert_eq(readindex_deadline_ms(rig.members[follower].log), UINT64_MAX);
+}

@@ -302,3 +302,71 @@ Test(replicate, a_follower_far_behind_reads_from_disk_what_memory_dropped)
 
     cr_assert_eq(rig.members[follower].applied, last);
 }
+
+Test(replicate, a_rejection_without_a_term_resumes_after_its_index)
+{
+    struct peer *peer;
+
+    open_group("no-term");
+    rig_isolate(&rig, follower, true);
+    for (int i = 0; i < 50; i++) {
+        propose_bytes(10);
+    }
+    rig_run(&rig, 5);
+    peer = core_find_peer(rig.members[leader].log, follower);
+    peer->cursor.probing = true;
+    peer->cursor.next = 41;
+    replicate_rejected(rig.members[leader].log, peer, 40, 30, 0);
+
+    cr_assert_eq(peer->cursor.next, 31);
+}
+
+Test(replicate, a_late_heartbeat_from_the_leaders_earlier_term_is_ignored)
+{
+    Kvd__Peer__AppendEntries late = KVD__PEER__APPEND_ENTRIES__INIT;
+    const struct raftlog *log;
+
+    open_group("late");
+    log = rig.members[follower].log;
+    late.term = rig_status(&rig, leader).term - 1;
+    late.leader_commit = 1000;
+    rig_receive(&rig, leader, follower, LINK_APPEND_ENTRIES, &late.base);
+
+    cr_assert_eq(log->dropped_frames, 0);
+    cr_assert_eq(log->leader_commit, rig_status(&rig, leader).commit_index);
+}
+
+/* The later leader has committed another entry at that index. */
+Test(replicate, a_commit_index_counts_only_where_the_logs_match)
+{
+    Kvd__Peer__AppendEntries heartbeat = KVD__PEER__APPEND_ENTRIES__INIT;
+    uint64_t third;
+    uint64_t index;
+
+    open_group("mismatch");
+    third = rig_other(&rig, follower);
+    rig.members[follower].disk_stopped = true;
+    rig_isolate(&rig, third, true);
+    index = propose_bytes(10);
+    rig_run(&rig, 5);
+    cr_assert_eq(rig_status(&rig, follower).last_index, index);
+    heartbeat.term = heartbeat.prev_log_term = rig_status(&rig, leader).term + 1;
+    heartbeat.prev_log_index = heartbeat.leader_commit = index;
+    rig_receive(&rig, third, follower, LINK_APPEND_ENTRIES, &heartbeat.base);
+    rig.members[follower].disk_stopped = false;
+    rig_run(&rig, 5);
+
+    cr_assert_lt(rig_status(&rig, follower).commit_index, index);
+}
+
+Test(replicate, a_commit_is_attributed_to_the_follower_that_completed_the_majority)
+{
+    uint64_t index;
+
+    open_group("attributed");
+    rig_isolate(&rig, rig_other(&rig, follower), true);
+    index = propose_bytes(10);
+    rig_run(&rig, 5);
+
+    cr_assert_eq(raftlog_find_times(rig.members[leader].log, index)->peer, follower);
+}

@@ -126,6 +126,8 @@ Test(store_damage, missing_vote_file_is_refused)
 Test(store_damage, missing_segments_are_refused)
 {
     struct disk *disk;
+    unsigned long last;
+    char next[64];
 
     rig_init(&rig, 5);
     rig_must_open(&rig);
@@ -137,6 +139,9 @@ Test(store_damage, missing_segments_are_refused)
 
     cr_assert_eq(rig_open(&rig), ERR_CORRUPT);
     cr_assert(strstr(rig.err.text, "entries 1 to ") != NULL, "%s", rig.err.text);
+    last = strtoul(strstr(rig.err.text, " to ") + 4, NULL, 10);
+    snprintf(next, sizeof(next), RIG_DIR "/log/%020lu.log", last + 1);
+    cr_assert_eq(disk->ops->unlink(disk, next), 0, "no segment begins after %lu", last);
     rig_close(&rig);
 }
 

@@ -117,6 +117,18 @@ Test(folder_swap, empty_folder_is_taken_and_a_file_is_not)
     cr_assert_eq(folder_swap_open(&swap, rig_path("file"), true, &err), ERR_INVALID);
 }
 
+Test(folder_swap, a_folder_without_a_name_of_its_own_is_refused)
+{
+    mkdir(rig_path("conf"), 0777);
+    cr_assert_eq(symlink("conf/.", rig_path("link")), 0);
+    cr_assert_eq(symlink("loop", rig_path("loop")), 0);
+
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf/./"), true, &err), ERR_INVALID);
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf/.."), true, &err), ERR_INVALID);
+    cr_assert_eq(folder_swap_open(&swap, rig_path("link"), true, &err), ERR_INVALID);
+    cr_assert_eq(folder_swap_open(&swap, rig_path("loop"), true, &err), ERR_INVALID);
+}
+
 Test(folder_swap, leftovers_of_an_earlier_run_are_removed)
 {
     mkdir(rig_path(".conf.new"), 0777);

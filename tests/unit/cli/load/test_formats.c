@@ -26,6 +26,18 @@ static const struct sample good[] = {
      "\xef\xbb\xbf"
      "A=\"1\r\n\r\n2\"\r\nB=3\r\nB=4\r\n",
      "A=1\n\n2|B=4|"},
+    {"a", "// c\r{/**/\"a\"/*/*/:[1/* c */,\"//\",],// \"\n\"b\":true// c\n,}//",
+     "a/0=1|a/1=//|b=true|"},
+    {"a.yml", "a: {b-c: 1, l: [1, 2], m: [1]}\n---\na.bC: 2\na.l: [3]\na: {m: []}\n",
+     "a/b-c=2|a/l/0=3|"},
+    {"a.yml", "m: {A: 1, a: 2}\nl: [1, 2]\n---\nm: {a: 3}\nl: x,y", "l=x,y|m/a=3|"},
+    {"a.properties", "l[0]=a\nl[1]=b\nm[4]=c\n#--- \nl[0].x=d\nm[5]=e",
+     "l[0].x=d|m[4]=c|m[5]=e|"},
+    {"a.yml", "l: [1, 2]\n---\nl[0]: z\nm[0].p: 1\nm[1][0]: 2\nn[0]x: 3\no: {'[4]': 5}",
+     "l/0=z|m/0/p=1|m/1/0=2|n[0]x=3|o/4=5|"},
+    {"a.yml", "l[0]: a\nl[1]: b\n---\nl: [c]", "l/0=c|"},
+    {"a.yml", "l[0]: z\n---\n", "l[0]=z|"},
+    {"a.json", "{\"a\":1e400,\"b\":[-1E+999]}", "a=1e400|b/0=-1E+999|"},
     {".env.yaml", "A: {b: 1}", "A/b=1|"},
     {".env.prod.json", "{\"A\": 1}", "A=1|"},
     {".env", "A='1\r2'\rB=3", "A=1\n2|B=3|"},
@@ -60,13 +72,22 @@ static const struct sample bad[] = {
     {"a.yml", "a: !secret", "tag is not supported"},
     {"a.yml", "a: {{ secret }}", "a name must be"},
     {"a.yml", "a:\n  <<: secret", "line 2: << needs a mapping"},
-    {"a.yml", "a: 1\n---\nb: secret", "line 3: a second document"},
+    {"a.yml", "a: 1\n---\n- secret", "line 3: another document"},
+    {"a.yml", "apiVersion: v1\nkind: secret\n---\na: 1", "Kubernetes"},
+    {"a.yml", "a: &a secret\n---\nb: *a", "no anchor"},
+    {"a.yml", "a: secret\n---\nspring.profiles: x", "(x); choose with --profile"},
+    {"a.properties", "a=secret\n!---\nspring.profiles=a&b|c", "line 3: a profile expr"},
+    {"a.properties", "#\n#---\nspring.profiles=secret", "line 3: Spring would apply"},
+    {"a.toml", "a = 'secret'", "TOML is not supported"},
+    {"x", "# c\n[db]\na = 'secret'", "TOML is not supported"},
+    {"x", "[db]\na = secret", "INI is not supported"},
     {"a.yml", "a: 1\rb: secret\xe9", "line 2: not UTF-8"},
     {"a.yml", "a: {b: secret}\na/b: 2", "written twice"},
     {"a.yml", "A=secret\nB=2", "not a single value"},
     {"a.json", "{\"a\":{\"b\":1},\n\"a\":{\"c\":2}}", "line 2: the name a is repeated"},
-    {"a.json", "// secret\n{}", "no comments"},
-    {"a.json", "{\"a\":[\"secret\",]}", "trailing comma"},
+    {"a.json", "// c\n/* \r\n */ {\n/* secret }", "line 4: invalid JSON: a comment"},
+    {"a.json", "{\"a\":[\"secret\",,]}", "invalid JSON"},
+    {"a.json", "{\"a\":[,]}", "invalid JSON"},
     {"a.yml", "a:\n\tb: secret", "has a tab"},
     {".env", "A='1\n2'\nsecret\n", ".env, line 3: expected NAME=VALUE"},
     {".env", "\nA=\"secret\nB=1\n", "line 2: the closing quote is missing"},
@@ -143,6 +164,16 @@ Test(load, reads_each_format)
                        8, out),
                  0);
     cr_expect_str_eq(out, "A=\xc3\xa9|");
+}
+
+Test(load, warns_once_of_indexed_names_in_a_single_yaml_document)
+{
+    struct load_pairs pairs;
+
+    load_pairs_open(&pairs, "a.yml", LOAD_DETECT);
+    cr_assert_eq(load_text(&pairs, slice_str("l[0]: a\nl[1]: b\n"), &err), 0);
+    cr_expect_eq(pairs.warnings, 1);
+    load_pairs_close(&pairs);
 }
 
 Test(load, names_the_problem_without_quoting_a_value)

@@ -2,7 +2,9 @@
 #include <criterion/criterion.h>
 
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/print/key_range.h"
+#include "cli/session.h"
 
 static struct arena arena;
 
@@ -111,6 +113,6 @@ Test(key_range, an_absent_key_explains_itself)
     Etcdserverpb__TxnResponse res = ETCDSERVERPB__TXN_RESPONSE__INIT;
     struct err err;
 
-    cr_assert_eq(conditions_explain(&conditions, "k", &res, &err), ERR_EXISTS);
+    cr_assert_eq(conditions_explain(&conditions, "k", &res, &err), ERR_UNMET);
     cr_assert_str_eq(err.text, "condition not met: \"k\" does not exist");
 }

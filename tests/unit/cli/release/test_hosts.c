@@ -32,6 +32,21 @@ Test(hosts, a_report_applies_only_to_its_release)
     cr_assert_eq(host_answer(&garbage), HOST_REJECTED);
 }
 
+Test(hosts, a_host_is_current_only_without_a_difference)
+{
+    struct host_info runs = report("v2", "v2", "v2", HOST_RUNS, "");
+    struct host_info edited = report("v2", "v2", "v2", HOST_RUNS, "a was edited locally");
+    struct host_info before = report("v1", "v1", "v2", HOST_RUNS, "");
+
+    cr_assert(host_is_current(&runs));
+    cr_assert_not(host_is_current(&edited));
+    cr_assert_not(host_is_current(&before));
+    before.trying = slice_str("v3");
+    cr_assert_not(host_is_current(&before));
+    before.trying = slice_str("v2");
+    cr_assert(host_is_current(&before));
+}
+
 static void expect_text(struct host_info info, const char *expected)
 {
     char *text = host_problem_text(&info);

@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/release/switching.h"
 
 static struct arena arena;
@@ -76,7 +77,7 @@ Test(switching, a_canary_blocks_other_releases_for_all_hosts)
     runs("", "v1");
     runs("canary", "v2");
 
-    cr_assert_eq(to("", "v3"), ERR_EXISTS);
+    cr_assert_eq(to("", "v3"), ERR_UNSAFE);
 
     cr_assert_not_null(strstr(err.text, "v2 is being tested on @canary"));
 }

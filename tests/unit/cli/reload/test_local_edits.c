@@ -3,10 +3,27 @@
 
 #include <poll.h>
 #include <stdlib.h>
+#include <sys/inotify.h>
 
 #include "tests/unit/cli/folder_rig.h"
 
 static struct local_edits *edited;
+
+/* The thread closes the directory of its old baseline and keeps that of the new one open,
+ * so the second close belongs to a comparison. */
+static void reset_and_await_baseline(void)
+{
+    struct pollfd fd = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+    char events[4096];
+
+    cr_assert_geq(inotify_add_watch(fd.fd, rig_folder, IN_CLOSE_NOWRITE), 0);
+    local_edits_reset(edited);
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(poll(&fd, 1, 20000), 1);
+        cr_assert_gt(read(fd.fd, events, sizeof(events)), 0);
+    }
+    close(fd.fd);
+}
 
 static void start(void)
 {
@@ -15,8 +32,7 @@ static void start(void)
     rig_write("b", "1", 1);
     edited = local_edits_open(rig_folder, 20);
     cr_assert_not_null(edited);
-    local_edits_reset(edited);
-    usleep(100000);
+    reset_and_await_baseline();
 }
 
 static void stop(void)
@@ -57,8 +73,7 @@ Test(local_edits, added_and_deleted_files_are_edits)
 {
     rig_write("aa", "", 0);
     expect("aa");
-    local_edits_reset(edited);
-    usleep(100000);
+    reset_and_await_baseline();
     unlink(rig_path("a"));
     expect("a");
 }

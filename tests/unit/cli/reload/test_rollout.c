@@ -69,6 +69,8 @@ static struct {
     struct config offered; /* the assigned one, as last read */
     bool has_read;         /* in this run */
     bool offered_failed;
+    int failed_at[50]; /* by content: the switch after which it was last reverted */
+    bool recovering;   /* --each runs again after a failure without a way back */
     int64_t settled_ms;
 } w;
 
@@ -179,7 +181,7 @@ static void install(void)
     REQUIRE(!w.rules.each || !w.alive);
     w.old = w.old.release != 0 ? w.old : w.folder;
     w.folder = w.offer;
-    w.reverted = false;
+    w.reverted = w.recovering = false;
 }
 
 static void revert(void)
@@ -187,6 +189,9 @@ static void revert(void)
     REQUIRE(w.old.release != 0 && !w.alive && !w.leftovers);
     w.offered_failed |=
         same(w.folder, w.offered) && w.folder.switched == w.offered.switched;
+    if (content_of(w.folder) < BUSY_FROM) {
+        w.failed_at[content_of(w.folder)] = w.folder.switched;
+    }
     w.folder = w.old;
     w.old.release = 0;
     w.reverted = true;
@@ -205,6 +210,8 @@ static void settle(void)
     w.known_good = w.folder;
     w.backup = w.has_backup ? w.folder : w.backup;
     w.old.release = 0;
+    w.offered_failed &= !w.recovering;
+    w.recovering = false;
     w.has_settled = true;
     w.reverted = false;
     w.settled_ms = w.now_ms;
@@ -213,6 +220,8 @@ static void settle(void)
 static enum rollout_event_kind start(void)
 {
     REQUIRE(!w.alive && !w.leftovers && w.folder.release != 0);
+    w.recovering = machine.phase == PHASE_RECOVERY;
+    REQUIRE(!w.recovering || (w.rules.each && w.code != 0));
     w.exits_ms = NEVER;
     w.stopped = false;
     show_program();
@@ -273,7 +282,10 @@ static enum rollout_event_kind perform(enum rollout_action action)
     }
     w.dirty |= action == ROLLOUT_REREAD;
     w.exited |= action == ROLLOUT_EXIT;
-    return ROLLOUT_TICK;
+    if (action == ROLLOUT_SETTLE || action == ROLLOUT_SAVE) {
+        return draw(4) == 0 ? ROLLOUT_UNSAVED : ROLLOUT_TICK;
+    }
+    return action == ROLLOUT_VERIFY ? ROLLOUT_INTACT : ROLLOUT_TICK;
 }
 
 /* ---- invariants that hold after every event ---- */
@@ -286,7 +298,7 @@ static void check_report(void)
     if (!rollout_status(&machine, &status) || machine.shutdown_signal != 0) {
         return;
     }
-    if (down) {
+    if (down || w.recovering) {
         REQUIRE(status.now->n == 0 && status.state != HOST_RUNS);
     } else if (status.trying != NULL) {
         REQUIRE(describes(status.trying, w.folder));
@@ -357,7 +369,7 @@ static void boot(bool wipe)
         machine.other = w.saved[1];
     }
     w.alive = w.leftovers = w.has_slot = w.has_read = false;
-    w.exited = w.may_exit = w.started = w.has_settled = w.reverted = false;
+    w.exited = w.may_exit = w.started = w.has_settled = w.reverted = w.recovering = false;
     w.offer.release = w.offers_left = 0;
     w.task = ROLLOUT_WAIT;
     w.dirty = true;
@@ -512,18 +524,22 @@ static void check_busy_key(void)
 static void check_convergence(void)
 {
     struct config refreshed;
+    bool failed;
 
     for (int i = 0; i < 45; i++) {
         tick();
     }
     refreshed = w.folder;
     refreshed.value = w.assigned.value;
-    if (fate_of(w.assigned) == FATE_GOOD && !w.offered_failed && !machine.broken) {
+    failed =
+        w.offered_failed || (content_of(w.assigned) < BUSY_FROM &&
+                             w.failed_at[content_of(w.assigned)] == w.assigned.switched);
+    if (fate_of(w.assigned) == FATE_GOOD && !failed && machine.phase != PHASE_BROKEN &&
+        machine.phase != PHASE_RECOVERY) {
         REQUIRE(same(w.known_good, w.assigned) && same(w.folder, w.assigned));
     }
     if (w.has_settled && fate_of(refreshed) == FATE_GOOD &&
-        machine.other.state != HOST_FAILED &&
-        !(w.offered_failed && same(refreshed, w.offered))) {
+        machine.other.state != HOST_FAILED && !(failed && same(refreshed, w.assigned))) {
         REQUIRE(same(w.seen, refreshed));
     }
 }

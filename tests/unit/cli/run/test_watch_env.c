@@ -9,11 +9,10 @@
 static Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 static Mvccpb__KeyValue prev = MVCCPB__KEY_VALUE__INIT;
 static Mvccpb__Event event = MVCCPB__EVENT__INIT;
-static struct arena arena;
+static struct watch_environment env;
 
 static void start(void)
 {
-    arena_init(&arena, 10 << 20);
     event.kv = &kv;
     kv.mod_revision = 7;
     kv.key = (ProtobufCBinaryData){1, (uint8_t *)"k"};
@@ -22,10 +21,16 @@ static void start(void)
 
 static void stop(void)
 {
-    arena_close(&arena);
+    watch_environment_close(&env);
 }
 
 TestSuite(watch_env, .init = start, .fini = stop);
+
+static const char *const *variables(int64_t revision)
+{
+    cr_assert_eq(watch_environment_open(&env, &event, revision, NULL), 0);
+    return env.all;
+}
 
 /* The value of a variable; NULL when it is not there. */
 static const char *find(const char *const *all, const char *name)
@@ -42,7 +47,7 @@ static const char *find(const char *const *all, const char *name)
 
 Test(watch_env, put_has_etcds_names_quoted_and_ours_as_they_are)
 {
-    const char *const *all = watch_environment(&event, 9, &arena);
+    const char *const *all = variables(9);
 
     cr_assert_str_eq(find(all, "ETCD_WATCH_REVISION"), "9");
     cr_assert_str_eq(find(all, "ETCD_WATCH_EVENT_TYPE"), "\"PUT\"");
@@ -63,7 +68,7 @@ Test(watch_env, delete_has_an_empty_value_and_perhaps_the_one_before)
     kv.value = (ProtobufCBinaryData){0, NULL};
     prev.value = (ProtobufCBinaryData){3, (uint8_t *)"old"};
     event.prev_kv = &prev;
-    all = watch_environment(&event, 7, &arena);
+    all = variables(7);
 
     cr_assert_str_eq(find(all, "KVD_WATCH_EVENT_TYPE"), "DELETE");
     cr_assert_str_eq(find(all, "KVD_WATCH_VALUE"), "");
@@ -79,9 +84,11 @@ Test(watch_env, what_an_environment_cannot_hold_is_left_out)
     kv.key = (ProtobufCBinaryData){3, (uint8_t *)"a\0b"};
     memset(large, 'x', len);
     kv.value = (ProtobufCBinaryData){len, large};
-    all = watch_environment(&event, 7, &arena);
+    all = variables(7);
 
     cr_assert_null(find(all, "KVD_WATCH_KEY"));
+    cr_assert_not_null(find(all, "KVD_WATCH_KEY_FILE"));
+    cr_assert_not_null(find(all, "KVD_WATCH_VALUE_FILE"));
     cr_assert_str_eq(find(all, "ETCD_WATCH_KEY"), "\"a\\x00b\"");
     cr_assert_null(find(all, "KVD_WATCH_VALUE"));
     cr_assert_null(find(all, "ETCD_WATCH_VALUE"));

@@ -127,11 +127,11 @@ Test(guard, new_times_put_it_off)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(100, 2000), NULL), 0);
-    cr_assert_eq(watchdog_tell(&guard, times_in(400, 2000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(2000, 20000), NULL), 0);
+    cr_assert_eq(watchdog_tell(&guard, times_in(2500, 20000), NULL), 0);
 
     victim_wait(&victim);
-    cr_assert_geq(watchdog_now_ms() - began, 400);
+    cr_assert_geq(watchdog_now_ms() - began, 2500);
     watchdog_end(&guard, true);
 }
 
@@ -167,7 +167,7 @@ Test(guard, one_that_was_killed_is_replaced)
             cr_assert_eq(watchdog_tell(&guard, times_in(60000, 61000), NULL), 0);
         }
     }
-    cr_assert_eq(watchdog_tell(&guard, times_in(100, 2000), NULL), 0);
+    cr_assert_eq(watchdog_tell(&guard, times_in(100, 20000), NULL), 0);
 
     cr_assert_eq(WEXITSTATUS(victim_wait(&victim)), 5);
     watchdog_end(&guard, true);
@@ -178,9 +178,9 @@ Test(guard, end_leaves_the_group_alone)
     struct victim victim = victim_start(false);
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(50, 60), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(2000, 2010), NULL), 0);
     watchdog_end(&guard, false);
-    usleep(150000);
+    usleep(2200000);
 
     cr_assert_eq(waitpid(victim.pid, NULL, WNOHANG), 0);
     kill(victim.pid, SIGKILL);

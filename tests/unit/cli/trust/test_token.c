@@ -1,13 +1,17 @@
 #include "cli/trust/token.h"
 
 #include <criterion/criterion.h>
+#include <fcntl.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/secret.h"
 #include "node/pki/cert.h"
+#include "tests/sim/world/sim_rng.h"
 
 static struct token sample(size_t n_cas, size_t endpoint_bytes)
 {
@@ -131,5 +135,95 @@ Test(invitation, no_message_quotes_a_token)
         cr_assert_null(strstr(err.text, text + 40));
     }
     free(message);
+    cert_text_free(text);
+}
+
+/* ---- tokens with valid checksums ---- */
+
+#define FORGED_MAX 1200
+#define CHECKSUM   6
+
+/* Completes the header and the checksum of len bytes, and encodes them. */
+static void forge(uint8_t *bytes, size_t len, char *text)
+{
+    uint8_t hash[KEY_ID_SIZE];
+    char *body = stpcpy(text, "kvdt1_");
+
+    bytes[0] = (uint8_t)(len >> 8);
+    bytes[1] = (uint8_t)len;
+    cert_hash(slice_of(bytes, 2), hash);
+    bytes[2] = hash[0];
+    cert_hash(slice_of(bytes, len - CHECKSUM), hash);
+    memcpy(bytes + len - CHECKSUM, hash, CHECKSUM);
+    EVP_EncodeBlock((uint8_t *)body, bytes, (int)len);
+    for (; (body = strpbrk(body, "+/")) != NULL; body++) {
+        *body = *body == '+' ? '-' : '_';
+    }
+}
+
+Test(invitation, random_contents_are_accepted_only_if_they_fit_the_format)
+{
+    static const uint8_t odd_bytes[] = {' ', '!', '~', 0x7f, 0x80, '\n'};
+    static const size_t lengths[] = {0, TOKEN_ENDPOINTS_MAX - 4,
+                                     TOKEN_ENDPOINTS_MAX + 31};
+    struct sim_rng rng = {1};
+
+    for (int round = 0; round < 2000; round++) {
+        uint8_t bytes[FORGED_MAX] = {[3] = (uint8_t)sim_rng_between(&rng, 0, 4)};
+        struct token token = {.for_member = bytes[3] & 1, .n_cas = bytes[3] & 2 ? 2 : 1};
+        size_t start = 4 + token.n_cas * KEY_ID_SIZE + TOKEN_SECRET_SIZE;
+        size_t n = lengths[sim_rng_between(&rng, 0, 2)] + sim_rng_between(&rng, 0, 7);
+        size_t len = (start + n + 2) / 3 * 3 + CHECKSUM;
+        bool is_valid = bytes[3] < 4 && n > 0 && n < TOKEN_ENDPOINTS_MAX;
+        char text[2 * FORGED_MAX];
+
+        memset(bytes + start, 'e', n);
+        if (n > 0 && sim_rng_between(&rng, 0, 1) == 0) {
+            uint8_t odd = odd_bytes[sim_rng_between(&rng, 0, ARRAY_LEN(odd_bytes) - 1)];
+
+            bytes[start + sim_rng_between(&rng, 0, n - 1)] = odd;
+            is_valid &= odd == '!' || odd == '~';
+        }
+        forge(bytes, len, text);
+        if (is_valid) {
+            memcpy(token.endpoints, bytes + start, n);
+            assert_parses_as(text, &token);
+        } else {
+            /* 1131 bytes hold two CAs and the longest list of endpoints. */
+            assert_fails(slice_str(text), len > 1131 ? "mistyped" : "malformed");
+        }
+    }
+}
+
+Test(invitation, a_token_without_room_for_its_parts_is_rejected)
+{
+    for (size_t len = 12; len < 4 + KEY_ID_SIZE + TOKEN_SECRET_SIZE + CHECKSUM;
+         len += 3) {
+        uint8_t bytes[FORGED_MAX] = {0};
+        char text[2 * FORGED_MAX];
+
+        forge(bytes, len, text);
+        assert_fails(slice_str(text), "mistyped");
+    }
+}
+
+Test(invitation, a_file_is_read_and_closed_even_as_descriptor_0)
+{
+    struct token expected = sample(1, 22);
+    char *text = token_format(&expected);
+    char path[] = "/tmp/kvd-token-XXXXXX";
+    int fd = mkstemp(path);
+    struct token token;
+    struct err err;
+    int rc;
+
+    cr_assert_eq(write(fd, text, strlen(text)), (ssize_t)strlen(text));
+    close(fd);
+    close(STDIN_FILENO);
+    rc = token_read(path, &token, &err);
+    unlink(path);
+    cr_assert_eq(rc, 0, "%s", err.text);
+    cr_expect_arr_eq(token.secret, expected.secret, sizeof(token.secret));
+    cr_expect_eq(open("/dev/null", O_RDONLY), STDIN_FILENO);
     cert_text_free(text);
 }

@@ -652,6 +652,15 @@ Test(auth_may, what_one_may_is_not_what_another_may)
     cr_expect_eq(run_put_lease(&fx, "x", 0), API_OK);
 }
 
+Test(auth_may, permission_to_write_a_leases_keys_does_not_allow_reading_them)
+{
+    make_leases();
+    cr_assert_eq(run_put_lease(&fx, "w/1", 1), API_OK);
+    put_many(0, 40);
+    cr_expect_eq(kv_auth_may_lease(fx.kv, "ann", KV_AUTH_WRITE, 1), API_OK);
+    cr_expect_eq(kv_auth_may_lease(fx.kv, "ann", KV_AUTH_READ, 1), API_PERMISSION_DENIED);
+}
+
 Test(auth_may, a_grant_that_is_gone_is_seen)
 {
     make_leases();

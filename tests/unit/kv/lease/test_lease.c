@@ -194,6 +194,23 @@ Test(lease, leases_expire_in_order_of_deadline_then_id_each_at_its_own_revision)
     expect_get(&fx, "a", "z", 7, "@7 #0");
 }
 
+/* A point-in-time restore ends at an exact revision. */
+Test(lease, expiry_stops_at_the_last_revision_of_an_entry)
+{
+    struct kv_entry entry = {.term = 1, .cluster_ms = 5000, .revision_max = 4};
+
+    cr_assert_eq(run_grant(&fx, 1, 2), API_OK);
+    cr_assert_eq(run_grant(&fx, 2, 2), API_OK);
+    run_put_lease(&fx, "a", 1);
+    run_put_lease(&fx, "b", 2);
+    entry.index = kv_applied_index(fx.kv) + 1;
+    kv_begin(fx.kv);
+    kv_apply(fx.kv, &entry, NULL);
+    kv_commit(fx.kv);
+
+    expect_get(&fx, "a", "z", 0, "@4 #1 b=v(3,3,1)!lease 2");
+}
+
 /* So that no entry takes long, and all members remove the same ones. */
 static void grant_many_due(size_t n)
 {
@@ -362,24 +379,60 @@ Test(lease, row_that_is_missing_is_found_at_open)
     damage("DELETE FROM lease WHERE row = 2", "lease changes are missing");
 }
 
-Test(lease, rescan_finds_a_damaged_row)
+static void damage_while_open(const char *sql)
 {
     sqlite3 *conn = NULL;
 
+    fixture_write(&fx);
+    cr_assert_eq(sqlite3_open(fx.path, &conn), SQLITE_OK);
+    cr_assert_eq(sqlite3_exec(conn, sql, NULL, NULL, NULL), SQLITE_OK);
+    cr_assert_gt(sqlite3_changes(conn), 0);
+    sqlite3_close(conn);
+    log_redirect(drop_line, NULL);
+}
+
+Test(lease, rescan_finds_a_damaged_row)
+{
     cr_assert_eq(run_grant(&fx, 1, 30), API_OK);
     for (int i = 0; i < RESCAN_NPARTS; i++) {
         cr_expect(kv_rescan_step(fx.kv));
     }
-    fixture_write(&fx);
-    cr_assert_eq(sqlite3_open(fx.path, &conn), SQLITE_OK);
-    cr_assert_eq(
-        sqlite3_exec(conn, "UPDATE lease SET checksum = checksum + 1", NULL, NULL, NULL),
-        SQLITE_OK);
-    sqlite3_close(conn);
-    log_redirect(drop_line, NULL);
+    damage_while_open("UPDATE lease SET checksum = checksum + 1");
 
     cr_expect(kv_rescan_step(fx.kv));
     cr_expect_not(kv_rescan_step(fx.kv));
+}
+
+Test(lease, rescan_continues_to_the_last_row)
+{
+    for (int64_t id = 1; id <= LIMIT_RESCAN_LEASES + 1; id++) {
+        cr_assert_eq(run_grant(&fx, id, 30), API_OK);
+    }
+    damage_while_open("UPDATE lease SET checksum = checksum + 1"
+                      " WHERE row = (SELECT max(row) FROM lease)");
+
+    cr_expect(kv_rescan_step(fx.kv), "the history");
+    cr_expect(kv_rescan_step(fx.kv), "the first rows of the leases");
+    cr_expect_not(kv_rescan_step(fx.kv));
+}
+
+/* Otherwise the lease that only this row records would be lost at the next start. */
+Test(lease, a_damaged_row_stops_the_store_when_it_is_due_for_removal)
+{
+    int64_t id = 2;
+
+    cr_assert_eq(run_grant(&fx, 1, 600), API_OK);
+    cr_assert_eq(run_grant(&fx, id, 600), API_OK);
+    damage_while_open("UPDATE lease SET checksum = checksum + 1 WHERE row = 1");
+    fx.keeps_tail = true;
+    for (int i = 0; i < 5000 && fx.n_fatal == 0; i++) {
+        run_renew(&fx, &id, 1);
+    }
+
+    cr_assert_eq(fx.n_fatal, 1);
+    cr_expect_not_null(strstr(fx.fatal, "row 1 of the leases is damaged"), "%s",
+                       fx.fatal);
+    fx.n_fatal = 0;
 }
 
 /* ---- the log within the table ---- */

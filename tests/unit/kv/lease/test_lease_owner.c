@@ -98,6 +98,22 @@ Test(lease_owner, owners_are_recorded_and_enforced_only_while_it_is_on)
     expect_use("bob", 2, API_OK);
 }
 
+Test(lease_owner, only_a_lease_with_an_owner_reports_one)
+{
+    struct slice name;
+
+    grant_to("ann", 1);
+    set_ownership(true);
+    grant_to("bob", 2);
+
+    cr_assert(kv_auth_find_lease_owner(fx.kv, 2, &name));
+    cr_expect(slice_eq(name, slice_str("bob")));
+    cr_expect_not(kv_auth_find_lease_owner(fx.kv, 1, &name));
+    cr_expect_not(kv_auth_find_lease_owner(fx.kv, 3, &name));
+    set_ownership(false);
+    cr_expect_not(kv_auth_find_lease_owner(fx.kv, 2, &name));
+}
+
 Test(lease_owner, a_reused_id_has_its_new_owner_after_a_restart_and_a_restore)
 {
     set_ownership(true);

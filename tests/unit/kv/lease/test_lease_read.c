@@ -63,6 +63,7 @@ Test(lease_read, each_of_many_keys_is_listed_once)
         commands[i + 1] = put_of(i, 7);
     }
     run_all(commands, KEYS + 1);
+    put(&fx, "without a lease", "");
     req->id = 7;
     req->keys = true;
     status = kv_lease_time_to_live(fx.kv, req, 0, &fx.arena, &res, &scan);

@@ -219,6 +219,17 @@ Test(lock_apply, bad_requests_are_refused)
     cr_expect_eq(run_acquire(&fx, req), API_LOCK_OWNER);
 }
 
+Test(lock_apply, a_hold_id_consists_of_letters_digits_underscores_and_hyphens)
+{
+    static const char allowed[] =
+        "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-";
+
+    for (int c = 0; c <= UINT8_MAX; c++) {
+        cr_expect_eq(kv_lock_hold_valid(slice_of(&(uint8_t){c}, 1)),
+                     c != 0 && strchr(allowed, c) != NULL, "byte %d", c);
+    }
+}
+
 /* ---- leave ---- */
 
 static enum api_status leave(const char *name, int64_t lease, const char *hold)
@@ -450,6 +461,20 @@ Test(lock_apply, a_circle_of_two_is_refused_in_words)
     cr_expect_not(acquire(&fx, "b", 1, "h", EXCLUSIVE, 0), "to try is no deadlock");
 }
 
+Test(lock_apply, a_deadlock_message_escapes_the_names_of_locks)
+{
+    static const char text[] = "\x1f \"\\\x7f\xc3\xa9";
+
+    cr_assert(acquire(&fx, text, 1, "h", EXCLUSIVE, 0));
+    cr_assert(acquire(&fx, "b\x80", 2, "h", EXCLUSIVE, 0));
+    cr_assert(waits(text, 2, EXCLUSIVE));
+
+    cr_assert(is_refused("b\x80", 1, EXCLUSIVE));
+    cr_expect_not_null(strstr(refused, "\"\\x1f \\x22\\x5c\\x7f\xc3\xa9\""), "%s",
+                       refused);
+    cr_expect_not_null(strstr(refused, "\"b\\x80\""), "%s", refused);
+}
+
 Test(lock_apply, a_circle_of_three_is_found)
 {
     cr_assert(acquire(&fx, "a", 1, "h", EXCLUSIVE, 0));
@@ -509,6 +534,18 @@ Test(lock_apply, slots_are_no_deadlock)
     cr_assert_eq(acquire_slots(&fx, "b", 2, "h", 1, 0), API_OK);
     cr_assert_eq(acquire_slots(&fx, "a", 2, "h", 1, FOR_EVER), API_OK);
     cr_assert_eq(acquire_slots(&fx, "b", 1, "h", 1, FOR_EVER), API_OK);
+    cr_expect_str_eq(refused, "");
+}
+
+/* Lease 3 can free its slot, although lease 2 waits for lease 1. */
+Test(lock_apply, a_wait_for_a_slot_does_not_close_a_cycle)
+{
+    cr_assert(acquire(&fx, "a", 1, "h", EXCLUSIVE, 0));
+    cr_assert_eq(acquire_slots(&fx, "s", 2, "h", 2, 0), API_OK);
+    cr_assert_eq(acquire_slots(&fx, "s", 3, "h", 2, 0), API_OK);
+    cr_assert(waits("a", 2, EXCLUSIVE));
+
+    cr_assert_eq(acquire_slots(&fx, "s", 1, "h", 2, FOR_EVER), API_OK);
     cr_expect_str_eq(refused, "");
 }
 

@@ -3,6 +3,7 @@
 #include "api/cluster_version.h"
 #include "base/log.h"
 #include "tests/sim/world/sim_rng.h"
+#include "tests/unit/kv/auths.h"
 #include "tests/unit/kv/copying.h"
 
 static struct fixture fx;
@@ -59,7 +60,12 @@ static enum api_status run_once(const char *id, int request_case, void *request)
     struct slice payload;
 
     if (id != NULL) {
+        size_t size = protobuf_c_message_get_packed_size(request);
+        uint8_t *bytes = arena_alloc(&fx.arena, size);
+
         cr_assert(kv_request_id_parse(id, parsed));
+        kv_request_id_cover(parsed,
+                            slice_of(bytes, protobuf_c_message_pack(request, bytes)));
         command->request_id = (ProtobufCBinaryData){sizeof(parsed), parsed};
     }
     payload = batch_of(&fx, &command, 1);
@@ -127,6 +133,30 @@ Test(requests, a_quota_neither_rejects_a_replay_nor_admits_a_rejected_write_late
     cr_assert_eq(put_once(new_id(), "q/b", "v"), API_OK);
     cr_assert_eq(put_once(applied, "q/a", "v"), API_OK);
     expect(&fx, "put @2");
+}
+
+/* Otherwise a user could read another's reply, or suppress their write. */
+Test(requests, each_user_has_their_own_result_for_an_id)
+{
+    static const char *const users[] = {"ann", "bob", "an", "anna"};
+    struct fixture *stores[] = {&fx, &other};
+    const char *id;
+
+    for (size_t s = 0; s < ARRAY_LEN(stores); s++) {
+        for (size_t i = 0; i < ARRAY_LEN(users); i++) {
+            user_with_role(stores[s], users[i]);
+            role_grant(stores[s], users[i], READWRITE, "k", "l");
+        }
+        auth_on(stores[s]);
+    }
+    id = new_id();
+
+    for (size_t i = 0; i < 2 * ARRAY_LEN(users); i++) {
+        act_as(&fx, users[i % ARRAY_LEN(users)]);
+        cr_assert_eq(put_once(id, "k", "v"), API_OK);
+        cr_assert_eq(((Etcdserverpb__PutResponse *)fx.response)->header->revision,
+                     2 + i % ARRAY_LEN(users));
+    }
 }
 
 Test(requests, a_member_may_try_another_lease_id_of_its_own_choice)
@@ -303,13 +333,17 @@ Test(requests, a_damaged_table_is_found_at_open)
         }
         cr_assert_eq(copy_open(&fx, path, &opened),
                      i < ARRAY_LEN(harms) ? ERR_CORRUPT : 0, "%zu: %s", i, fx.err.text);
+        if (i < 4) { /* without the table, only the state hash differs */
+            cr_expect_not_null(strstr(fx.err.text, "the request table is damaged"),
+                               "%zu: %s", i, fx.err.text);
+        }
         kv_close(opened);
         copy_remove(path);
     }
 }
 
 /* The model: an ID returns its first result until it has expired, and then for ever not.
- */
+ * Meanwhile it refuses any other request. */
 Test(requests, random_retries_match_a_model)
 {
     enum { IDS = 400 };
@@ -348,6 +382,7 @@ Test(requests, random_retries_match_a_model)
                          model[i].revision);
             before += is_first;
             n_replays += !is_first;
+            cr_assert_eq(put_once(model[i].id, "k", "other"), API_REQUEST_ID_REUSED);
         } else {
             cr_assert_eq(fx.status, API_REQUEST_ID_EXPIRED);
             model[i].expired = true;

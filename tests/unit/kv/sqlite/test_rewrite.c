@@ -312,6 +312,55 @@ Test(rewrite, power_cuts_and_disk_errors_lose_nothing_durable)
     cr_assert_gt(n_switches, 100);
 }
 
+static const struct disk_ops *real_ops;
+static struct disk_file *new_file; /* the rewrite's own handle */
+
+static int open_noting_new_file(struct disk *disk, const char *path, int flags,
+                                struct disk_file **out)
+{
+    int rc = real_ops->open(disk, path, flags, out);
+
+    if (rc == 0 && new_file == NULL && strcmp(path, next_path) == 0) {
+        new_file = *out;
+    }
+    return rc;
+}
+
+static int sync_only_new_file(struct disk_file *file)
+{
+    return file == new_file ? real_ops->sync(file) : 0;
+}
+
+/* Whether SQLite syncs while it changes the journal mode depends on its build options. */
+Test(rewrite, the_new_database_is_durable_without_any_sync_by_sqlite)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct disk_ops ops;
+        uint64_t hash;
+
+        open_store(seed);
+        fill(50, 3000);
+        hash = kv_state_hash(fx.kv);
+        real_ops = fx.env.disk->ops;
+        ops = *real_ops;
+        ops.open = open_noting_new_file;
+        ops.sync = sync_only_new_file;
+        new_file = NULL;
+        fx.env.disk->ops = &ops;
+        begin(MIB);
+        cr_assert_eq(finish(), 0, "%s", result.text);
+        fx.env.disk->ops = real_ops;
+
+        sim_disk_set_dead(sim, true);
+        fixture_stop(&fx);
+        sim_disk_crash(sim);
+
+        cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
+        cr_assert_eq(kv_state_hash(fx.kv), hash);
+        close_store();
+    }
+}
+
 Test(rewrite, deleting_every_other_row_halves_usage_and_then_the_file)
 {
     static const size_t sizes[] = {10, 300, 1500, 2100, 4500, 20000};

@@ -209,6 +209,22 @@ Test(trust, a_member_that_rejoins_is_still_replaced_by_its_successor)
     cr_expect_null(listed(3));
 }
 
+Test(trust, the_generation_follows_a_members_peer_urls)
+{
+    char *urls[] = {member_at(1, 1)->peer_urls[0], member_at(1, 9)->peer_urls[0]};
+    Kvd__Command__MemberUpdate req = KVD__COMMAND__MEMBER_UPDATE__INIT;
+    uint64_t generation = authority()->generation;
+
+    req.id = 1;
+    req.peer_urls = urls;
+    req.n_peer_urls = 1;
+    cr_assert_eq(run_internal(COMMAND(MEMBER_UPDATE), &req), API_OK);
+    cr_expect_eq(authority()->generation, generation);
+    req.n_peer_urls = 2;
+    cr_assert_eq(run_internal(COMMAND(MEMBER_UPDATE), &req), API_OK);
+    cr_expect_gt(authority()->generation, generation);
+}
+
 Test(trust, invitations_and_keys_have_limits)
 {
     for (int i = 1; i <= LIMIT_INVITATIONS; i++) {

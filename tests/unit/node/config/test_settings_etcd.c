@@ -126,6 +126,26 @@ Test(settings_etcd, limits_above_the_maximum_are_lowered_with_a_notice)
     cr_expect_neq(parse("--bcrypt-cost=20"), 0, "a security option is never weakened");
 }
 
+Test(settings_etcd, an_invisible_character_is_kept_with_a_notice)
+{
+    cr_assert_eq(parse_file("name:\xc2\xa0node"), 0, "%s", err.text);
+    cr_expect_str_eq(config.name, "\xc2\xa0node");
+    cr_expect(has_notice("name"));
+    cr_assert_eq(parse("--initial-cluster-token=x\xe2\x80\x8by"), 0);
+    cr_expect(has_notice("initial-cluster-token"));
+    cr_assert_eq(parse_file("name: z\xc3\xbcrich"), 0);
+    cr_expect_not(has_notice("name"));
+}
+
+Test(settings_etcd, extreme_nesting_is_refused)
+{
+    char text[1000] = "name: ";
+
+    memset(text + strlen(text), '[', 900);
+    cr_assert_neq(parse_file(text), 0);
+    cr_expect_not_null(strstr(err.text, ":1: more than 64 levels"), "%s", err.text);
+}
+
 Test(settings_etcd, a_value_that_can_be_written_can_be_read)
 {
     cr_expect_eq(parse_file("max-request-bytes: 3670016\nmax-response-bytes: 8MiB"), 0);

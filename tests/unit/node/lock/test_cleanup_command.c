@@ -151,6 +151,39 @@ Test(cleanup_command, a_retry_that_gives_up_leaves_the_queue)
     }
 }
 
+/* The client uses the lock, so the repeated request has no claim to it. */
+Test(cleanup_command, giving_up_a_repeated_request_keeps_a_hold_that_was_reported)
+{
+    arrange();
+    release("n", HOLDER, "h");
+    for (enum service service = 0; service < N_SERVICES; service++) {
+        for (uint64_t after_ms = 0;; after_ms++) {
+            int64_t held;
+            bool is_done;
+
+            locker_connect(0, leader_number() % 3 + 1);
+            attempt(1, service);
+            run_ms(SETTLE_MS);
+            cr_assert(is_granted(1), "%s", lockers[1].text);
+            held = token();
+            attempt(0, service);
+            run_ms(after_ms);
+            is_done = lockers[0].done;
+            if (!is_done) {
+                give_up(0, service);
+            }
+            run_ms(SETTLE_MS);
+
+            cr_assert_eq(token(), held, "service %d, after %d ms", service,
+                         (int)after_ms);
+            delete_key("n/1");
+            if (is_done) {
+                break;
+            }
+        }
+    }
+}
+
 /* The cleanup of the first attempt falls between the retry's two commands. */
 static void retry_beside_cleanup(enum service service)
 {
@@ -209,6 +242,27 @@ Test(cleanup_command, a_retry_that_has_waited_is_granted_without_a_write)
         start_member(first);
         run_ms(2000);
     }
+}
+
+/* The retry wrote last, so the first attempt must write before it reports the grant. */
+Test(cleanup_command, an_attempt_whose_write_is_rejected_reports_the_error)
+{
+    Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
+
+    arrange();
+    attempt(0, ACQUIRE);
+    run_ms(SETTLE_MS);
+    attempt(1, ACQUIRE);
+    run_ms(SETTLE_MS);
+    alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    alarm.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    cr_assert_eq(ask("/etcdserverpb.Maintenance/Alarm", &alarm, NULL), GRPC_OK);
+    release("n", HOLDER, "h");
+    run_ms(SETTLE_MS);
+
+    cr_assert(is_granted(1), "%s", lockers[1].text);
+    cr_assert(lockers[0].done);
+    cr_assert_eq(lockers[0].code, GRPC_RESOURCE_EXHAUSTED, "%s", lockers[0].text);
 }
 
 Test(cleanup_command, a_canceled_acquire_leaves_although_a_stale_attempt_wrote_last)

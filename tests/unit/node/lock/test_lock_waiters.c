@@ -126,3 +126,27 @@ Test(waits, one_that_is_late_does_not_wait_any_more)
     cr_expect_eq(waits.all.n, 0);
     cr_expect_eq(lock_waiters_deadline_ms(&waits), UINT64_MAX);
 }
+
+Test(waits, only_a_noted_revision_counts_as_reported)
+{
+    lock_waiters_note_reported(&waits, 7);
+
+    cr_expect(lock_waiters_was_reported(&waits, 7));
+    cr_expect_not(lock_waiters_was_reported(&waits, 7 + LOCK_REPORTS));
+    cr_expect_not(lock_waiters_was_reported(&waits, 8));
+    cr_expect_not(lock_waiters_was_reported(&waits, 0));
+}
+
+/* As after a snapshot was installed. */
+Test(waits, a_replaced_state_wakes_all_and_forgets_the_reports)
+{
+    lock_waiters_for_hold(&waits, &a.wait, slice_str("n/1"), 7, UINT64_MAX);
+    lock_waiters_for_line(&waits, &b.wait, slice_str("m"));
+    lock_waiters_note_reported(&waits, 7);
+
+    lock_waiters_note_all(&waits);
+    lock_waiters_continue(&waits, 1000);
+
+    cr_expect(a.n_woken == 1 && b.n_woken == 1);
+    cr_expect_not(lock_waiters_was_reported(&waits, 7));
+}

@@ -72,6 +72,20 @@ Test(rpc_kvd_lock, a_wait_ends_when_its_time_is_up)
     cr_assert_not(exists("n/2"));
 }
 
+/* One of these iterations of the event loop is in the very millisecond of the deadline.
+ */
+Test(rpc_kvd_lock, a_wait_also_ends_on_a_member_that_wakes_every_millisecond)
+{
+    acquire_begin(0, "n", 1, "h", FOR_EVER);
+    acquire_begin(1, "n", 2, "h", 100);
+    for (int ms = 0; ms < 100; ms++) {
+        sim_host_wake(members[1].host);
+        run_ms(1);
+    }
+
+    cr_assert_not(acquired(1)->acquired);
+}
+
 Test(rpc_kvd_lock, a_lost_connection_keeps_the_place_for_a_retry)
 {
     acquire_begin(0, "n", 1, "h", FOR_EVER);
@@ -156,6 +170,8 @@ Test(rpc_kvd_lock, a_deadlock_is_refused_in_words)
 Test(rpc_kvd_lock, bad_requests_end_with_a_status_and_a_sentence)
 {
     Kvd__V1__LockInspectRequest inspect = KVD__V1__LOCK_INSPECT_REQUEST__INIT;
+    Kvd__V1__ReleaseRequest unnamed = KVD__V1__RELEASE_REQUEST__INIT;
+    Kvd__V1__ForceReleaseRequest forced = KVD__V1__FORCE_RELEASE_REQUEST__INIT;
 
     acquire_begin(0, "", 1, "h", 0);
     cr_assert_eq(lockers[0].code, GRPC_INVALID_ARGUMENT);
@@ -165,6 +181,8 @@ Test(rpc_kvd_lock, bad_requests_end_with_a_status_and_a_sentence)
     acquire_begin(0, "n", 1, "h", -5);
     cr_assert_eq(lockers[0].code, GRPC_INVALID_ARGUMENT);
     cr_assert_eq(ask("/kvd.v1.Lock/Inspect", &inspect, NULL), GRPC_INVALID_ARGUMENT);
+    cr_assert_eq(ask("/kvd.v1.Lock/Release", &unnamed, NULL), GRPC_INVALID_ARGUMENT);
+    cr_assert_eq(ask("/kvd.v1.Lock/ForceRelease", &forced, NULL), GRPC_INVALID_ARGUMENT);
 }
 
 Test(rpc_kvd_lock, list_and_inspect_show_all_kinds_of_holds)

@@ -210,7 +210,7 @@ Test(admission, reported_plaintext_urls_need_insecure_peers)
     members_meet(node, 99, urls, ARRAY_LEN(urls));
 
     known = &membership_find(&node->members, id_of(2))->other_urls;
-    unknown = &membership_find(&node->following.met, 99)->peer_urls;
+    unknown = &membership_find(&node->members_view.unlisted, 99)->peer_urls;
     cr_assert(known->n == 1 && unknown->n == 1);
     cr_expect_str_eq(known->items[0].text, urls[2]);
     cr_expect_str_eq(unknown->items[0].text, urls[2]);
@@ -218,6 +218,16 @@ Test(admission, reported_plaintext_urls_need_insecure_peers)
     members[1].config.insecure_peers = true;
     members_meet(node, id_of(2), urls, ARRAY_LEN(urls));
     cr_expect_eq(known->n, 2);
+}
+
+Test(admission, a_url_that_is_reported_twice_is_kept_once)
+{
+    char *urls[] = {(char *)"http://10.0.0.9:2380", (char *)"http://10.0.0.9:2380"};
+    struct node *node = members[1].node;
+
+    members_meet(node, 99, urls, ARRAY_LEN(urls));
+
+    cr_expect_eq(membership_find(&node->members_view.unlisted, 99)->peer_urls.n, 1);
 }
 
 /* Its state may be stale: a member that it considers new may have voted since. */

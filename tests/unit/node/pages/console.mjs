@@ -13,6 +13,7 @@ const {finder} = await from("find");
 const {assess, membersOf, timelineOf} = await from("health");
 const {compareFiles} = await from("release_files");
 const {isFailing, readService, releaseFinder, serviceFinder} = await from("releases_read");
+const {restorableOf} = await from("restorable");
 const {readAll} = await from("scan");
 
 const all = () => [["", null]];
@@ -364,6 +365,48 @@ const tests = {
             timelineOf(notes, [], "m1").map((note) => note.text),
             ["The event loop was blocked for 2 s", "The event loop was blocked for 640 ms"],
         );
+    },
+
+    "recoveries and membership changes are events, each once"() {
+        const removed = {kind: "NOTE_MEMBER_REMOVED", at_ms: "20", index: "7", text: "a\nb"};
+        const notes = [
+            {kind: "NOTE_BACKUP", at_ms: "10"},
+            ...["2", "3", "2"].map((member) => ({...removed, member})),
+        ];
+        const events = timelineOf(notes, [], "m1", [{at_ms: "15", revision: "1234"}]);
+        assert.deepEqual(
+            events.map(({text, major}) => [text, major]),
+            [
+                ["Member a\\nb was removed", true],
+                ["Member a\\nb was removed", true],
+                ["Forced recovery from a backup with revision 1,234", true],
+                ["Backup created", false],
+            ],
+        );
+    },
+
+    "restorable periods are the members' union, and say who is missing"() {
+        const vitals = (...spans) => ({
+            backup_enabled: true,
+            restorable: {spans: spans.map(([from_ms, to_ms]) => ({from_ms, to_ms}))},
+        });
+        const report = {vitals: vitals(["10", "20"], ["50", "60"])};
+        const of = (peers, nowMs) => restorableOf(membersOf(told({report, peers}), 0), nowMs);
+        const both = of({2: {vitals: vitals(["15", "30"])}, 3: {vitals: {}}}, 70);
+        assert.deepEqual(both.remarks, []);
+        assert.deepEqual(
+            both.periods.map(({fromMs, toMs, gap}) => [fromMs, toMs, gap]),
+            [
+                [10, 30, false],
+                [30, 50, true],
+                [50, 60, false],
+            ],
+        );
+        const lost = {reachable: false, vitals: vitals(["0", "99999"])};
+        const stale = of({2: {vitals: {backup_enabled: true}}, 3: lost}, 99999);
+        assert.deepEqual(stale.periods.pop(), {fromMs: 60, toMs: undefined, gap: true});
+        assert.match(stale.remarks.join(), /m2 .* too old .*m3 .* unreachable/);
+        assert.equal(restorableOf(membersOf(told(), 0), 0), null);
     },
 
     "a read-only cluster and a failed reload are named"() {

@@ -194,6 +194,24 @@ Test(state_check, a_majority_that_agrees_on_another_state_outvotes_this_one)
     cr_assert_eq(state_check_outvoted(&d, &places), 0);
 }
 
+Test(state_check, a_learner_does_not_help_to_outvote_a_member)
+{
+    struct membership members = three;
+    unsigned places;
+
+    members.items[members.n++] = (struct member){.id = 4, .place = 3, .learner = true};
+    state_check_init(&d, &members);
+    record_to(10);
+    state_check_receive(&d, 4, 10, 77);
+    state_check_receive(&d, 2, 10, 77);
+    state_check_receive(&d, 4, 10, 77);
+    cr_assert_eq(state_check_outvoted(&d, &places), 0);
+
+    state_check_receive(&d, 3, 10, 77);
+    cr_assert_eq(state_check_outvoted(&d, &places), 10);
+    cr_assert_eq(places, 6);
+}
+
 Test(state_check, neither_of_two_members_is_outvoted)
 {
     unsigned places;

@@ -1,4 +1,6 @@
 /* A write whose leader fails is applied exactly once, by the next leader. */
+#include "node/propose/own_command.h"
+#include "node/propose/proposals_private.h"
 #include "tests/sim/world/sim_net.h"
 #include "tests/unit/node/members.h"
 
@@ -168,4 +170,33 @@ Test(resubmit, a_leader_rejects_commands_of_an_earlier_term)
     proposals_forwarded(node->proposals, other, &frame);
     run_ms(200);
     cr_assert_eq(version(), 1);
+}
+
+static void expect_ok(struct own_command *own, enum api_status status)
+{
+    cr_expect_eq(status, API_OK);
+}
+
+/* The term does not change, so only the refusal can show that the command is lost. */
+Test(resubmit, a_write_sent_to_a_follower_is_refused_and_sent_to_the_leader)
+{
+    uint32_t sender = leader_number() % 3 + 1;
+    struct raftlog_status recipient = status_of(sender % 3 + 1);
+    struct proposals *proposals = members[sender].node->proposals;
+    Etcdserverpb__PutRequest req = ETCDSERVERPB__PUT_REQUEST__INIT;
+    struct own_command own;
+
+    connect_to(sender);
+    run_ms(200);
+    req.key = (ProtobufCBinaryData){.data = (uint8_t *)"k", .len = 1};
+    own_command_init(&own, MIB, expect_ok);
+    own_command_submit(&own, proposals, &req.base);
+    forward_queued(proposals, recipient.id, recipient.term);
+    cr_assert_eq(own.op.state, MACHINE_FORWARDED);
+    cr_assert_eq(proposals->batch.n, 0, "it would be sent a second time");
+    run_ms(500);
+
+    cr_assert_not(own.under_way);
+    cr_assert_eq(version(), 1);
+    own_command_close(&own);
 }

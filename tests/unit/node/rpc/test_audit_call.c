@@ -174,7 +174,8 @@ Test(audit_call, of_every_request_it_is_told_what_for_and_no_secret)
         cr_assert(strstr(about, "secret=") == NULL && strstr(about, "ca_key=") == NULL);
         if (method->start != NULL && type->n_fields > 0 &&
             method->needs != RPC_NEEDS_NOTHING && method->needs != RPC_NEEDS_LOGIN) {
-            cr_assert_str_neq(about, "", "%s of %s needs a row in node/rpc/audit_call.c",
+            cr_assert_str_neq(about, "",
+                              "%s of %s needs audited fields in node/rpc/rpc.def",
                               method->name, method->service);
         }
         arena_close(&arena);

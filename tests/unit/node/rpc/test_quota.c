@@ -2,6 +2,7 @@
 
 #include <criterion/criterion.h>
 
+#include "api/bytes.h"
 #include "base/limits.h"
 
 static struct config config;
@@ -179,5 +180,34 @@ Test(quota_need, one_permanent_key_cancels_the_exemption_of_a_txn)
     txn.n_success = 2;
     txn.success = both;
 
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
+}
+
+Test(quota_need, only_a_release_switch_is_exempt_without_a_lease)
+{
+    Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
+    Etcdserverpb__Compare *compares[] = {&compare};
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+
+    compare.key = api_bytes(slice_str("/app/current"));
+    compare.range_end = api_bytes(slice_str("/app/currenu"));
+    put.key = api_bytes(slice_str("/app/current.log/1"));
+    txn.n_success = 2;
+    txn.success = two_puts;
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
+    txn.n_compare = 1;
+    txn.compare = compares;
+    cr_assert(quota_need_txn(NULL, &txn).passing);
+
+    put.value.len = 64 * KIB;
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
+    put.value.len = 90;
+    put.key = api_bytes(slice_str("/app/current@eu"));
+    cr_assert(quota_need_txn(NULL, &txn).passing);
+    put.key = api_bytes(slice_str("/app/current/job-1"));
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
+    put.key = api_bytes(slice_str("/app/releases/v1/a"));
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
+    compare.key = api_bytes(slice_str("/app/releases"));
     cr_assert_not(quota_need_txn(NULL, &txn).passing);
 }

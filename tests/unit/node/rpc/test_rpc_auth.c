@@ -1,7 +1,10 @@
 /* Users and tokens with whole members: what a client sees of them. */
+#include <openssl/pem.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/unit/node/members.h"
+#include "node/auth/jws.h"
+#include "tests/unit/node/watches.h"
 
 #define COST 4
 #define TTL  10 /* seconds */
@@ -380,4 +383,231 @@ Test(rpc_auth_signed, a_member_that_is_behind_asks_before_it_believes_root)
     req.name = (char *)"late";
     cr_assert_eq(ask_one_behind("/etcdserverpb.Auth/RoleAdd", &req),
                  GRPC_UNAUTHENTICATED);
+}
+
+/* ---- permissions of methods ---- */
+
+static int get_user(const char *name)
+{
+    Etcdserverpb__AuthUserGetRequest req = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+
+    req.name = (char *)name;
+    return call("Auth/UserGet", &req, NULL);
+}
+
+Test(rpc_auth, a_user_sees_itself_and_root_sees_all_users)
+{
+    Etcdserverpb__AuthUserListRequest list = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
+
+    enable();
+    cr_assert_eq(sign_in("alice", "wonder"), GRPC_OK);
+    cr_expect_eq(get_user("alice"), GRPC_OK);
+    cr_expect_eq(get_user("root"), GRPC_PERMISSION_DENIED);
+    cr_expect_eq(call("Auth/UserList", &list, NULL), GRPC_PERMISSION_DENIED);
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    cr_expect_eq(get_user("alice"), GRPC_OK);
+    cr_expect_eq(call("Auth/UserList", &list, NULL), GRPC_OK);
+}
+
+Test(rpc_auth_three, a_waiting_read_survives_the_password_change_of_another_user)
+{
+    Etcdserverpb__RangeRequest req = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    uint32_t leader = leader_number();
+    uint32_t behind = leader % 3 + 1;
+    struct sim_net *net = sim_world_net(world);
+
+    enable();
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    connect_to(leader);
+    sim_net_cut(net, leader, behind, true);
+    cr_assert_eq(change_password("alice", "other"), GRPC_OK, "%s", answer_text);
+    connect_to(behind);
+    req.key = (ProtobufCBinaryData){.len = 1, .data = (uint8_t *)"k"};
+    begin_with("/etcdserverpb.KV/Range", &req, NULL, 20000, shown);
+    run_ms(5);
+    sim_net_heal(net);
+    cr_expect_eq(wait_answer(), GRPC_OK, "%s", answer_text);
+}
+
+/* ---- streams ---- */
+
+static void open_watch_stream(void)
+{
+    struct sim_host *host = sim_host_new(world, WATCHING_HOST, NULL);
+
+    sim_host_run(host, &client_program, NULL);
+    sim_rpc_open(&watching, sim_host_env(host), &watch_scheduler_events, NULL);
+    sim_rpc_connect(&watching, "10.0.0.1:2379");
+    run_ms(20);
+    watching.streaming = true;
+    watching.call =
+        wire_call(watching.wire, "/etcdserverpb.Watch/Watch", "test", -1, shown);
+    cr_assert_not_null(watching.call);
+}
+
+/* Whether a stream can still create a watch after its token has expired. */
+static bool stream_outlives_token(uint64_t ttl_s)
+{
+    Etcdserverpb__WatchCreateRequest req = create_of("k", NULL);
+    bool created;
+
+    enable();
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    open_watch_stream();
+    create_with(&req);
+    run_ms((ttl_s + 2) * 1000);
+    cr_assert_eq(read_key(false), GRPC_UNAUTHENTICATED);
+    send_create(&req);
+    created = !next_heard()->canceled;
+    sim_rpc_close(&watching);
+    forget_heard();
+    return created;
+}
+
+Test(rpc_auth, a_stream_outlives_its_simple_token)
+{
+    cr_expect(stream_outlives_token(TTL));
+}
+
+Test(rpc_auth_signed, a_stream_gets_no_new_watch_with_an_expired_token)
+{
+    cr_expect_not(stream_outlives_token(members[1].config.token.ttl_s));
+}
+
+Test(rpc_auth, a_stream_needs_no_token_while_auth_is_disabled)
+{
+    open_watch_stream();
+    create("k", NULL, 0);
+    sim_rpc_close(&watching);
+    forget_heard();
+}
+
+/* ---- quorum loss ---- */
+
+static bool is_privileged(struct stream *stream)
+{
+    return true;
+}
+
+static void lose_quorum(void)
+{
+    kill_member(2);
+    kill_member(3);
+    run_ms(3000);
+    cr_assert_eq(members[1].node->status.leader, 0);
+}
+
+Test(rpc_auth_three, only_root_on_a_privileged_connection_logs_in_without_a_leader)
+{
+    static struct net_ops ops;
+    struct net *net = sim_host_env(members[1].host)->net;
+
+    enable();
+    lose_quorum();
+    cr_expect_eq(sign_in("root", "toor"), GRPC_UNAVAILABLE, "%s", answer_text);
+    ops = *net->ops;
+    ops.peer_is_privileged = is_privileged;
+    net->ops = &ops;
+    cr_expect_eq(sign_in("root", "wrong"), GRPC_UNAVAILABLE, "%s", answer_text);
+    cr_expect_eq(sign_in("alice", "wonder"), GRPC_UNAVAILABLE, "%s", answer_text);
+    cr_expect_eq(sign_in("root", "toor"), GRPC_OK, "%s", answer_text);
+}
+
+Test(rpc_auth_three, the_audit_log_names_a_user_whose_call_ends_before_its_check)
+{
+    char line[2048];
+    bool found = false;
+    FILE *file;
+
+    set_text(&members[1].config.audit_log, mem_printf("%s/audit", base_dir));
+    kill_member(1);
+    start_member(1);
+    run_until_ready();
+    connect_to(1);
+    enable();
+    cr_assert_eq(sign_in("alice", "wonder"), GRPC_OK);
+    lose_quorum();
+    cr_assert_eq(add_role("late"), GRPC_UNAVAILABLE, "%s", answer_text);
+    run_ms(2000);
+    file = fopen(members[1].config.audit_log, "r");
+    cr_assert_not_null(file);
+    while (fgets(line, sizeof(line), file) != NULL) {
+        found |= strstr(line, "RoleAdd") != NULL && strstr(line, "alice") != NULL;
+    }
+    fclose(file);
+    cr_expect(found);
+}
+
+/* ---- token issuers ---- */
+
+static FILE *create_file(const char *name)
+{
+    char *path = mem_printf("%s/%s", base_dir, name);
+    FILE *file = fopen(path, "w");
+
+    cr_assert_not_null(file);
+    free(path);
+    return file;
+}
+
+/* The issuer's command prints only this key from now on. */
+static void publish_key(EVP_PKEY *key)
+{
+    FILE *file = create_file("key");
+
+    cr_assert(PEM_write_PUBKEY(file, key));
+    fclose(file);
+}
+
+/* Simulated time does not advance while the issuer's command runs. */
+static void run_with_commands_ms(int ms)
+{
+    for (int i = 0; i < ms; i++) {
+        siginfo_t info;
+
+        run_ms(1);
+        waitid(P_ALL, 0, &info, WEXITED | WNOWAIT);
+    }
+}
+
+static int status_with_key(const char *algorithm, EVP_PKEY *key)
+{
+    Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    char *claims = mem_printf(
+        "{\"iss\":\"us\",\"aud\":\"kvd\",\"sub\":\"alice\",\"exp\":%" PRId64 "}",
+        env_wall_ms(sim_host_env(members[1].host)) / 1000 + 60);
+    struct buf text = BUF_INIT(4096);
+
+    cr_assert(jws_sign(jws_find(algorithm), key, slice_str(claims), &text));
+    buf_append(&text, "", 1);
+    show((const char *)buf_slice(&text).ptr);
+    buf_close(&text);
+    free(claims);
+    begin_with("/etcdserverpb.Maintenance/Status", &req, NULL, 20000, shown);
+    run_with_commands_ms(2 * LIMIT_KEYS_GAP_MS);
+    cr_assert(answered, "the call still waits for keys");
+    return answer_code;
+}
+
+Test(rpc_auth, a_token_with_an_unknown_key_waits_for_the_issuers_command)
+{
+    EVP_PKEY *old_key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    EVP_PKEY *new_key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+    FILE *file = create_file("issuers");
+
+    fputs("- issuer: us\n  audience: kvd\n  keys_command: cat key\n  user: sub\n", file);
+    fclose(file);
+    publish_key(old_key);
+    enable();
+    kill_member(1);
+    set_text(&members[1].config.token_issuers, mem_printf("%s/issuers", base_dir));
+    start_member(1);
+    run_with_commands_ms(3000);
+    connect_to(1);
+    publish_key(new_key);
+    cr_expect_eq(status_with_key("EdDSA", new_key), GRPC_OK, "%s", answer_text);
+    cr_expect_eq(status_with_key("ES256", old_key), GRPC_UNAUTHENTICATED, "%s",
+                 answer_text);
+    EVP_PKEY_free(new_key);
+    EVP_PKEY_free(old_key);
 }

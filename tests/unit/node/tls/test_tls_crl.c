@@ -30,8 +30,11 @@ static const enum net_security sides[] = {NET_TLS_CLIENT, NET_TLS_PEER};
 static struct issued first, second, unrelated;
 static struct err err;
 
+static time_t began_s; /* lists with equal date_s must have equal dates */
+
 static void begin(void)
 {
+    began_s = time(NULL) / 60 * 60;
     rig_files();
     rig.config.peer_tls.crl_file = rig.paths[3];
     rig.config.client_tls = rig.config.peer_tls;
@@ -55,7 +58,7 @@ static X509_CRL *make_list(const struct list_wish *wish)
     const struct issued *by = wish->by != NULL ? wish->by : &rig.ca;
     X509_CRL *crl = crl_of(by, wish->revoked != NULL ? wish->revoked : unrelated.cert,
                            wish->date_s + CERT_DAY);
-    ASN1_TIME *date = ASN1_TIME_set(NULL, time(NULL) / 60 * 60 + wish->date_s);
+    ASN1_TIME *date = ASN1_TIME_set(NULL, began_s + wish->date_s);
     ASN1_INTEGER *number = ASN1_INTEGER_new();
 
     X509_CRL_set1_lastUpdate(crl, date);

@@ -101,6 +101,7 @@ Test(tls_stream, what_is_written_before_the_handshake_is_sent_after_it)
 /* ---- pauses ---- */
 
 static bool resume_now;
+static _Atomic bool was_paused;
 
 static void pause_or_resume(void)
 {
@@ -108,6 +109,7 @@ static void pause_or_resume(void)
 
     if (echo->stream != NULL && !resume_now && echo->n_received > 0) {
         rig_net()->ops->pause(echo->stream, true);
+        was_paused = true;
     } else if (echo->stream != NULL && resume_now) {
         rig_net()->ops->pause(echo->stream, false);
     }
@@ -127,6 +129,11 @@ static bool all_has_come(void)
     return rig.echoes[0].n_received == MUCH;
 }
 
+static bool is_paused(void)
+{
+    return was_paused;
+}
+
 static void write_to_one_who_does_not_read(void)
 {
     SSL_CTX *terms = rig_terms(NULL);
@@ -136,6 +143,7 @@ static void write_to_one_who_does_not_read(void)
     SSL *ssl = rig_connect(terms, &rc);
 
     pthread_create(&writer, NULL, write_much, ssl);
+    wait_for(is_paused);
     usleep(200000);
     before = rig.echoes[0].n_received;
     usleep(100000);

@@ -1,6 +1,6 @@
 /* The read-only state of a cutover's source, as the Alarm RPC shows it. */
-#ifndef KVD_CLI_CMD_READ_ONLY_H
-#define KVD_CLI_CMD_READ_ONLY_H
+#ifndef KVD_CLI_ADMIN_READ_ONLY_H
+#define KVD_CLI_ADMIN_READ_ONLY_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
 /* An etcd snapshot as the input of a command, whose warnings go to stderr. */
-#ifndef KVD_CLI_CMD_ETCD_FILE_H
-#define KVD_CLI_CMD_ETCD_FILE_H
+#ifndef KVD_CLI_HISTORY_ETCD_FILE_H
+#define KVD_CLI_HISTORY_ETCD_FILE_H
 
 #include <stdio.h>
 

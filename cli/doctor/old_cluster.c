@@ -1,0 +1,184 @@
+/* AuthStatus needs no login and succeeds only with a quorum, and its header identifies
+ * the member. A server that rejects the certificate cannot be identified. It is reported
+ * only for a while after the recovery, because its address may have been reused. */
+#include "cli/doctor/old_cluster.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/limits.h"
+#include "base/local_time.h"
+#include "base/mem.h"
+#include "cli/doctor/checkup.h"
+#include "cli/lib/refusal.h"
+#include "cli/print/quote.h"
+
+struct address {
+    const Kvd__V1__Recovery *recovery;
+    const Kvd__V1__FormerMember *member;
+};
+
+struct addresses {
+    struct endpoint urls[LIMIT_ENDPOINTS];
+    struct address items[LIMIT_ENDPOINTS];
+    size_t n;
+};
+
+static void report(struct findings *out, enum finding_kind kind, struct address address,
+                   const struct source *source, const char *what)
+{
+    char *name = quote_unless_plain(slice_str(address.member->name));
+    char when[LOCAL_TIME_TEXT] = "an unknown time";
+
+    local_time_text(address.recovery->at_ms, when);
+    findings_add(out, kind,
+                 mem_printf("%s (%s) belongs to the old cluster that a recovery replaced "
+                            "at %s, and %s",
+                            name, source->urls[0].text, when, what));
+    free(name);
+}
+
+#define RESUMED    "that cluster is running with a quorum"
+#define LEADERLESS "is running without a quorum"
+
+/* ---- endpoints that doctor has queried anyway ---- */
+
+static void check_sources(const struct sources *sources, struct findings *out)
+{
+    for (size_t i = 0; i < sources->n; i++) {
+        const struct source *source = &sources->items[i];
+        const struct checkup *checkup = source->answer;
+        Kvd__V1__FormerMember member = {.name = (char *)source->name};
+
+        if (source->replaced_by != NULL) {
+            report(out, FINDING_OLD_CLUSTER,
+                   (struct address){source->replaced_by, &member}, source,
+                   checkup->status != NULL && checkup->status->leader != 0 ? RESUMED
+                                                                           : LEADERLESS);
+        }
+    }
+}
+
+/* ---- the other former addresses ---- */
+
+static bool has_url(const struct endpoint *urls, size_t n, const struct endpoint *url)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(urls[i].authority, url->authority) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_accounted_for(const struct sources *sources, const struct endpoint *url)
+{
+    for (size_t i = 0; i < sources->n; i++) {
+        const struct source *source = &sources->items[i];
+
+        if ((source->rc == 0 || source->expected != 0) &&
+            has_url(source->urls, source->n_urls, url)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_member(struct addresses *list, const struct sources *sources,
+                       struct address address)
+{
+    for (size_t i = 0; i < address.member->n_client_urls && list->n < LIMIT_ENDPOINTS;
+         i++) {
+        struct endpoint *url = &list->urls[list->n];
+
+        if (endpoint_parse(address.member->client_urls[i], url, NULL) == 0 &&
+            !is_accounted_for(sources, url) && !has_url(list->urls, list->n, url)) {
+            list->items[list->n++] = address;
+        }
+    }
+}
+
+/* The newest recovery comes first, because an address is listed once. */
+static void list_addresses(struct addresses *list, const struct sources *sources)
+{
+    const struct source *informed = sources_find_recovered(sources);
+
+    for (size_t i = informed != NULL ? informed->n_recoveries : 0; i-- > 0;) {
+        const Kvd__V1__Recovery *recovery = informed->recoveries[i];
+
+        for (size_t k = 0; k < recovery->n_members; k++) {
+            add_member(list, sources, (struct address){recovery, recovery->members[k]});
+        }
+    }
+}
+
+/* Sets the answer to the response, or leaves the reason in source->err. */
+static void ask_quorum(void *owner, struct source *source)
+{
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+
+    if (source->rc == 0 || source->rc == ERR_REFUSED) {
+        source->rc = source_call(source, &client_auth_status, &request.base,
+                                 &source->answer, &source->err);
+    }
+}
+
+static const Etcdserverpb__ResponseHeader *header_of(const struct source *probe)
+{
+    const Etcdserverpb__AuthStatusResponse *reply = probe->answer;
+
+    if (reply != NULL) {
+        return reply->header;
+    }
+    return probe->members != NULL ? probe->members->header : NULL;
+}
+
+static void judge(const struct sources *sources, const struct source *probe,
+                  struct address address, struct findings *out)
+{
+    const Etcdserverpb__ResponseHeader *header = header_of(probe);
+    bool answers = probe->rc == ERR_REFUSED ||
+                   refusal_in(probe->err.text) == REFUSAL_NO_LEADER ||
+                   handshake_failure_in(probe->err.text) == HANDSHAKE_TLS;
+
+    if (header != NULL) {
+        if (header->cluster_id != sources->members->header->cluster_id &&
+            recovery_lists(address.recovery, header->member_id)) {
+            report(out, probe->rc == 0 ? FINDING_OLD_CLUSTER : FINDING_OLD_MEMBER,
+                   address, probe, probe->rc == 0 ? RESUMED : LEADERLESS);
+        }
+    } else if (answers &&
+               wall_clock_ms() - address.recovery->at_ms < RECENT_RECOVERY_MS) {
+        char *what = mem_printf("may be running: a server answers at its address (%s)",
+                                probe->err.text);
+
+        report(out, FINDING_OLD_MEMBER, address, probe, what);
+        free(what);
+    }
+}
+
+void old_cluster_check(const struct sources *sources, const struct session *session,
+                       struct findings *out)
+{
+    struct addresses *list = mem_zero(sizeof(*list));
+    struct session anonymous = {.settings = session->settings, .endpoints = list->urls};
+    struct sources probes;
+
+    check_sources(sources, out);
+    if (!session->settings.fixed_endpoints && sources->members != NULL &&
+        sources->members->header != NULL) {
+        list_addresses(list, sources);
+    }
+    anonymous.n_endpoints = list->n;
+    anonymous.settings.fixed_endpoints = true;
+    anonymous.settings.user = NULL;
+    anonymous.settings.password = NULL;
+    anonymous.settings.password_file = NULL;
+    anonymous.settings.token_file = NULL;
+    sources_open(&probes, &anonymous, ask_quorum, NULL);
+    for (size_t i = 0; i < probes.n; i++) {
+        judge(sources, &probes.items[i], list->items[i], out);
+    }
+    sources_close(&probes);
+    free(list);
+}

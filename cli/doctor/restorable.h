@@ -1,0 +1,18 @@
+/* The periods that the members' automatic backups can restore: the union of what each
+ * member reports about its own, and the members that are missing from it. */
+#ifndef KVD_CLI_DOCTOR_RESTORABLE_H
+#define KVD_CLI_DOCTOR_RESTORABLE_H
+
+#include <stdio.h>
+
+#include "cli/doctor/sources.h"
+#include "cli/print/json.h"
+
+/* The sources must have been queried by checkup_collect. The text is empty if no member
+ * is known to have automatic backups. */
+void restorable_print(const struct sources *sources, FILE *out);
+
+/* Writes the member "restorable" of an open object. */
+void restorable_write_json(const struct sources *sources, struct json *j);
+
+#endif

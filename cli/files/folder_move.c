@@ -1,0 +1,121 @@
+#include "cli/files/folder_move.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/files/file_replace.h"
+#include "cli/files/folder_copy.h"
+
+#define TRASH_NAMES 8
+
+bool folder_exists(const char *path)
+{
+    struct stat st;
+
+    return lstat(path, &st) == 0;
+}
+
+char *folder_beside(const char *folder, const char *suffix)
+{
+    char *for_dirname = mem_strdup(folder);
+    char *for_basename = mem_strdup(folder);
+    char *path =
+        mem_printf("%s/.%s%s", dirname(for_dirname), basename(for_basename), suffix);
+
+    free(for_dirname);
+    free(for_basename);
+    return path;
+}
+
+/* NFS cannot remove a directory while a program has one of its files open. Such a
+ * directory waits under one of several names for a later call. */
+void folder_discard(const char *folder, const char *path)
+{
+    char *stem = folder_beside(folder, ".trash");
+
+    for (int i = 0; i < TRASH_NAMES; i++) {
+        char *trash = mem_printf("%s%d", stem, i);
+
+        folder_remove(trash);
+        if (folder_exists(path) && rename(path, trash) == 0) {
+            folder_remove(trash);
+        }
+        free(trash);
+    }
+    folder_remove(path);
+    free(stem);
+}
+
+/* Renames the folder to `outgoing`, or else copies it there. */
+static int set_aside(const struct folder_move *move)
+{
+    char *copy;
+    int why = 0;
+
+    if (rename(move->folder, move->outgoing) == 0) {
+        return 0;
+    }
+    if (errno != EXDEV && errno != EBUSY) {
+        return -1;
+    }
+    copy = folder_beside(move->folder, ".copy");
+    folder_discard(move->folder, copy);
+    if (folder_copy(move->folder, copy) != 0 || rename(copy, move->outgoing) != 0 ||
+        file_sync_parent(move->folder) != 0) {
+        why = errno;
+        folder_discard(move->folder, copy);
+    }
+    free(copy);
+    errno = why;
+    return why == 0 ? 0 : -1;
+}
+
+/* Gives the folder the contents of `from`, which then no longer exists. */
+static int put_in_place(const char *from, const char *folder, bool *changed)
+{
+    if (rmdir(folder) != 0 && errno == EBUSY) { /* a mount point */
+        if (folder_update(from, folder, changed) != 0) {
+            return -1;
+        }
+        folder_discard(folder, from);
+        return folder_exists(from) ? -1 : 0;
+    }
+    *changed = true;
+    folder_remove(folder);
+    return rename(from, folder);
+}
+
+static void undo(const struct folder_move *move, bool changed)
+{
+    /* A directory that could not be removed must get its files back one by one. */
+    if (changed && folder_exists(move->outgoing) &&
+        (folder_exists(move->folder)
+             ? folder_update(move->outgoing, move->folder, &changed)
+             : rename(move->outgoing, move->folder)) != 0) {
+        return;
+    }
+    folder_discard(move->folder, move->outgoing);
+    if (!folder_exists(move->outgoing)) {
+        (void)rename(move->incoming, move->source);
+    }
+}
+
+int folder_move_run(const struct folder_move *move)
+{
+    bool changed = folder_exists(move->outgoing); /* by an interrupted run */
+    int rc = changed || !folder_exists(move->folder) ? 0 : set_aside(move);
+    int why;
+
+    if (rc == 0 && put_in_place(move->incoming, move->folder, &changed) == 0) {
+        return 0;
+    }
+    why = errno;
+    undo(move, changed);
+    errno = why;
+    return -1;
+}

@@ -1,0 +1,30 @@
+/* The earlier state that kvctl recover reads: a backup file, the cluster's history or,
+ * from the moment that the history is compacted, the members' backups. */
+#ifndef KVD_CLI_HISTORY_RECOVER_SOURCE_H
+#define KVD_CLI_HISTORY_RECOVER_SOURCE_H
+
+#include "cli/history/key_cursor.h"
+#include "cli/session.h"
+
+struct recover_source {
+    struct session *session;
+    struct slice prefix;
+    int64_t revision;     /* 0: recover_source_open determines it */
+    key_cursor_read read; /* if set, it supplies the keys, and nothing is opened */
+    void *owner;
+    struct backup_read *file; /* private, as the next */
+    struct member_backup *member;
+};
+
+/* at, from and pipe are the options of those names, or NULL. Close the source after a
+ * failure too. */
+enum exit_code recover_source_open(struct recover_source *source, const char *at,
+                                   const char *from, const char *pipe, struct err *err);
+
+/* Opens a cursor on a part of the prefix. It returns libkvd error codes. */
+void recover_source_cursor(struct recover_source *source, struct key_range range,
+                           size_t page_bytes, struct key_cursor *cursor);
+
+void recover_source_close(struct recover_source *source);
+
+#endif

@@ -1,0 +1,36 @@
+/* Restores a snapshot file or a directory of backups into a new data directory.
+ *
+ * Selects the files needed to reach the recovery target, copies the backup (through a
+ * command, if one is given) and verifies its checksum. node/offline/restore.h does the
+ * rest. An etcd snapshot is converted instead of copied. */
+#ifndef KVD_CLI_HISTORY_RESTORE_FILES_H
+#define KVD_CLI_HISTORY_RESTORE_FILES_H
+
+#include "node/backup/backup_plan.h"
+#include "node/offline/restore.h"
+
+/* Valid only during the report. */
+struct restore_outcome {
+    const struct backup_plan *plan;
+    const struct etcd_contents *etcd; /* NULL for a kvd backup */
+    struct backup_about about;        /* of a kvd backup */
+    struct restore_result result;
+};
+
+struct restore_files {
+    struct restore_options restore;
+    const char *pipe;
+    bool allow_gap;
+    bool skip_hash_check;
+    bool keeps_reserve; /* of disk space for a member; the directory must exist */
+    bool checks_first;  /* another user can read the copy, and may have planted a link */
+    void (*report)(void *owner, const struct restore_outcome *outcome);
+    void *owner;
+};
+
+/* Calls how->report after a success. Plans again, with a warning, without each file that
+ * proves unusable. If no plan is left, the error is about the last such file. */
+int restore_files_run(const struct restore_files *how, const char *path,
+                      struct backup_goal *goal, struct err *err);
+
+#endif

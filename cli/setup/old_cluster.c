@@ -1,0 +1,389 @@
+#include "cli/setup/old_cluster.h"
+
+#include <string.h>
+
+#include "api/bytes.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "cli/lib/client.h"
+#include "cli/setup/admin.h"
+#include "cli/setup/network.h"
+#include "cli/trust/endpoint_list.h"
+#include "cli/trust/enroll.h"
+
+#define ASK_MS 5000
+
+/* ---- members ---- */
+
+/* A recovery gives a member another ID, so its peer URL identifies it. */
+static struct old_member *find_member(struct old_cluster *cluster, const char *peer_url)
+{
+    for (size_t i = 0; i < cluster->n_members; i++) {
+        if (strcmp(cluster->members[i].is.peer_url, peer_url) == 0) {
+            return &cluster->members[i];
+        }
+    }
+    return NULL;
+}
+
+static void note_member(struct old_cluster *cluster, const struct state_member *member,
+                        bool adds)
+{
+    struct old_member *known = find_member(cluster, member->peer_url);
+
+    if (known == NULL && adds && cluster->n_members < ARRAY_LEN(cluster->members)) {
+        known = &cluster->members[cluster->n_members++];
+        known->is = *member;
+    }
+    if (known != NULL && member->client_url[0] != '\0') {
+        known->is.client_url = member->client_url;
+        known->is.learner = member->learner;
+    }
+    if (member->client_url[0] != '\0') {
+        endpoint_list_add(cluster->trust.endpoints, member->client_url);
+    }
+}
+
+void old_cluster_init(struct installation *in, struct old_cluster *out,
+                      const Kvd__V1__PeerTrust *trust, const struct state_facts *facts)
+{
+    const struct setup_record *r = &in->record;
+    const struct state_member own = {
+        .peer_url = installation_url(in, r->address, r->peer_port),
+        .client_url = installation_url(in, r->address, r->client_port)};
+
+    *out = (struct old_cluster){0};
+    for (size_t i = 0; trust != NULL && i < trust->n_members; i++) {
+        const Kvd__V1__TrustedMember *listed = trust->members[i];
+
+        if (listed->key != NULL && listed->n_peer_urls > 0) {
+            note_member(out,
+                        &(struct state_member){.id = listed->key->member_id,
+                                               .name = listed->key->name,
+                                               .peer_url = listed->peer_urls[0],
+                                               .client_url = ""},
+                        true);
+        }
+    }
+    if (trust != NULL) {
+        token_set_cas(&out->trust, trust->authority);
+        note_member(out, &own, false);
+        endpoint_list_add(out->trust.endpoints, admin_endpoints(in));
+    }
+    for (size_t i = 0; facts != NULL && i < facts->n_members; i++) {
+        note_member(out, &facts->members[i], trust == NULL);
+    }
+}
+
+const char *old_member_name(const struct old_member *member)
+{
+    return member_name_valid(member->is.name) ? member->is.name : member->is.peer_url;
+}
+
+/* ---- asking ---- */
+
+enum answer { ANSWER_UNCLEAR, ANSWER_NONE, ANSWER_RUNNING, ANSWER_QUORUM, ANSWER_LISTED };
+
+/* Each has a thread, so that silent members cost one timeout together. */
+struct question {
+    struct token token; /* with one endpoint */
+    const struct cert *caller;
+    const struct cert *unused; /* a key that no cluster lists */
+    enum answer answer;
+    pthread_t thread;
+    bool has_thread;
+};
+
+static void *ask_quorum(void *argument)
+{
+    Kvd__V1__EnrollRequest request = KVD__V1__ENROLL_REQUEST__INIT;
+    struct question *q = argument;
+    const struct enroll_call call = {.token = &q->token,
+                                     .caller = q->caller,
+                                     .request = &request,
+                                     .timeout_ms = ASK_MS,
+                                     .retry = ENROLL_RETRY_NONE};
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct enroll_result result = {0};
+    struct err why = {0};
+    int rc;
+
+    if (q->token.n_cas == 0 || strncmp(q->token.endpoints, "https://", 8) != 0) {
+        return NULL;
+    }
+    request.user_key = api_bytes(cert_public_key(q->unused));
+    request.check_only = true;
+    rc = enroll_call(&call, &arena, &result, &why);
+    if (result.response != NULL) {
+        q->answer = ANSWER_LISTED;
+    } else if (result.refusal != API_OK) {
+        q->answer = result.refusal == API_KEY_UNLISTED ? ANSWER_QUORUM : ANSWER_RUNNING;
+    } else if (rc != ERR_UNSUPPORTED && strstr(why.text, ENROLL_TEXT_OTHER_CA) == NULL) {
+        q->answer = ANSWER_NONE;
+    }
+    arena_close(&arena);
+    return NULL;
+}
+
+static void learn_members(struct old_cluster *cluster,
+                          const Etcdserverpb__MemberListResponse *list,
+                          const Etcdserverpb__StatusResponse *status)
+{
+    for (size_t i = 0; i < list->n_members; i++) {
+        const Etcdserverpb__Member *m = list->members[i];
+        struct state_member member = {.id = m->id,
+                                      .name = m->name,
+                                      .peer_url = m->n_peerurls > 0 ? m->peerurls[0] : "",
+                                      .client_url =
+                                          m->n_clienturls ? m->clienturls[0] : "",
+                                      .learner = m->islearner};
+        bool answered = m->id == status->header->member_id;
+        struct old_member *known;
+
+        note_member(cluster, &member, answered);
+        known = find_member(cluster, member.peer_url);
+        if (answered && known != NULL) {
+            known->status = status;
+            known->asked = known->running = true;
+        }
+    }
+}
+
+/* Returns whether another cluster has answered. */
+static bool ask_status(struct installation *in, struct old_cluster *cluster,
+                       const char *url)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__MemberListRequest members = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct client_method local_list = client_member_list;
+    const Etcdserverpb__MemberListResponse *list;
+    const Etcdserverpb__StatusResponse *status;
+    struct endpoint endpoint;
+    struct client *client;
+    bool is_other = false;
+    struct err why;
+
+    if (endpoint_parse(url, &endpoint, &why) != 0 ||
+        admin_connect(in, &endpoint, ASK_MS, &client, &why) != 0) {
+        return false;
+    }
+    local_list.local = true;
+    if (client_call(client, &client_status, &request.base, &in->arena, &status, &why) ==
+            0 &&
+        status->header != NULL) {
+        is_other = cluster->id != 0 && status->header->cluster_id != cluster->id;
+        if (!is_other && client_call(client, &local_list, &members.base, &in->arena,
+                                     &list, &why) == 0) {
+            learn_members(cluster, list, status);
+        }
+    }
+    client_close(client);
+    return is_other;
+}
+
+static void note_answer(struct installation *in, struct old_cluster *cluster,
+                        const char *url, enum answer answer)
+{
+    if (endpoint_list_overlaps(url, cluster->joined)) {
+        return;
+    }
+    if (answer == ANSWER_LISTED) {
+        cluster->listed_at = url;
+    }
+    if (answer >= ANSWER_QUORUM) {
+        cluster->quorum_at = url;
+    }
+    if (answer != ANSWER_NONE && ask_status(in, cluster, url)) {
+        answer = ANSWER_NONE;
+    }
+    for (size_t i = 0; answer != ANSWER_UNCLEAR && i < cluster->n_members; i++) {
+        struct old_member *member = &cluster->members[i];
+
+        if (strcmp(member->is.client_url, url) == 0) {
+            member->asked = true;
+            member->running |= answer >= ANSWER_RUNNING;
+        }
+    }
+}
+
+/* Asks the endpoints from `next` on. The answers can append more; returns the first. */
+static const char *ask_round(struct installation *in, struct old_cluster *cluster,
+                             const char *next, const struct cert *caller,
+                             const struct cert *unused)
+{
+    struct question *all = arena_zero(&in->arena, LIMIT_MEMBERS * sizeof(*all));
+    size_t n = 0;
+
+    for (; n < LIMIT_MEMBERS && *(next += strspn(next, ",")) != '\0'; n++) {
+        struct question *q = &all[n];
+        size_t len = strcspn(next, ",");
+
+        *q = (struct question){
+            .token = cluster->trust, .caller = caller, .unused = unused};
+        snprintf(q->token.endpoints, sizeof(q->token.endpoints), "%.*s", (int)len, next);
+        next += len;
+        q->has_thread = thread_start(&q->thread, ask_quorum, q) == 0;
+        if (!q->has_thread) {
+            ask_quorum(q);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (all[i].has_thread) {
+            pthread_join(all[i].thread, NULL);
+        }
+        note_answer(in, cluster, all[i].token.endpoints, all[i].answer);
+    }
+    return next;
+}
+
+int old_cluster_ask(struct installation *in, struct old_cluster *cluster,
+                    const struct cert *key, struct err *err)
+{
+    const char *next = cluster->trust.endpoints;
+    struct cert *caller = NULL;
+    struct cert *unused = NULL;
+    int rc = cert_new_key(&caller, err);
+
+    if (rc == 0) {
+        rc = cert_new_key(&unused, err);
+    }
+    while (rc == 0 && *next != '\0') {
+        next = ask_round(in, cluster, next, key != NULL ? key : caller, unused);
+    }
+    for (size_t i = 0; rc == 0 && i < cluster->n_members; i++) {
+        struct old_member *member = &cluster->members[i];
+
+        member->running |= !member->asked && network_reaches(member->is.peer_url);
+    }
+    cert_free(caller);
+    cert_free(unused);
+    return rc;
+}
+
+/* ---- results ---- */
+
+static bool has_majority(const struct old_cluster *cluster, const struct old_member *own)
+{
+    size_t voters = 0;
+    size_t others = 0;
+
+    for (size_t i = 0; i < cluster->n_members; i++) {
+        const struct old_member *member = &cluster->members[i];
+
+        voters += !member->is.learner;
+        others += !member->is.learner && member->running && member != own;
+    }
+    return others > 0 && others + (own != NULL && !own->is.learner) > voters / 2;
+}
+
+bool old_cluster_has_quorum(const struct old_cluster *cluster,
+                            const struct old_member *own)
+{
+    return cluster->quorum_at != NULL || has_majority(cluster, own);
+}
+
+const char *old_cluster_describe(struct installation *in,
+                                 const struct old_cluster *cluster)
+{
+    const char *names = NULL;
+
+    for (size_t i = 0; i < cluster->n_members; i++) {
+        const char *name = old_member_name(&cluster->members[i]);
+
+        if (cluster->members[i].running) {
+            names = names != NULL ? installation_printf(in, "%s, %s", names, name) : name;
+        }
+    }
+    return names != NULL ? names : cluster->quorum_at;
+}
+
+/* ---- kvd join ---- */
+
+/* The cluster accepts a member's name or peer URL again only from its successor. */
+static bool is_succeeded(struct installation *in, const Kvd__V1__PeerTrust *peers,
+                         const struct cert *key)
+{
+    const char *url = installation_url(in, in->record.address, in->record.peer_port);
+
+    for (size_t i = 0; i < peers->n_members; i++) {
+        const Kvd__V1__TrustedMember *m = peers->members[i];
+
+        if (m->key != NULL &&
+            slice_eq(api_slice(m->key->id), slice_of(cert_key_id(key), KEY_ID_SIZE))) {
+            return (in->options.name != NULL &&
+                    strcmp(m->key->name, in->options.name) == 0) ||
+                   (m->n_peer_urls > 0 && strcmp(m->peer_urls[0], url) == 0);
+        }
+    }
+    return false;
+}
+
+/* The new cluster's members may use the old ones' addresses. */
+static void skip_joined(struct old_cluster *cluster, const Kvd__V1__JoinResponse *join)
+{
+    for (size_t i = 0; i < join->n_members; i++) {
+        const Etcdserverpb__Member *m = join->members[i];
+        struct old_member *old =
+            m->n_peerurls > 0 ? find_member(cluster, m->peerurls[0]) : NULL;
+
+        if (old != NULL) {
+            old->asked = true;
+        }
+        for (size_t k = 0; k < m->n_clienturls; k++) {
+            endpoint_list_add(cluster->joined, m->clienturls[k]);
+        }
+    }
+}
+
+/* Returns where the member is still needed, or NULL. */
+static const char *find_need(struct installation *in, const struct token *token,
+                             const Kvd__V1__JoinResponse *join,
+                             const Kvd__V1__PeerTrust *peers, const struct cert *key)
+{
+    struct old_cluster cluster = {.trust = *token};
+    struct err ignored;
+
+    explicit_bzero(cluster.trust.secret, sizeof(cluster.trust.secret));
+    if (key != NULL && old_cluster_ask(in, &cluster, key, &ignored) == 0 &&
+        cluster.listed_at != NULL) {
+        return join != NULL && is_succeeded(in, peers, key) ? NULL : cluster.listed_at;
+    }
+    if (join == NULL) {
+        return NULL;
+    }
+    old_cluster_init(in, &cluster, peers, NULL);
+    skip_joined(&cluster, join);
+    (void)old_cluster_ask(in, &cluster, key, &ignored);
+    if (cluster.listed_at != NULL) {
+        return cluster.listed_at;
+    }
+    /* A quorum that rejects the key has removed this member. */
+    if (key != NULL && cluster.quorum_at != NULL) {
+        return NULL;
+    }
+    return has_majority(&cluster, NULL) ? old_cluster_describe(in, &cluster) : NULL;
+}
+
+int old_cluster_check_join(struct installation *in, const struct token *token,
+                           const Kvd__V1__JoinResponse *join, struct err *err)
+{
+    const Kvd__Command__TrustFile *file = installation_trust_file(in);
+    const char *where;
+    struct cert *key;
+
+    if (file == NULL || in->options.force) {
+        return 0;
+    }
+    key = installation_old_key(in);
+    where = find_need(in, token, join, file->peers, key);
+    cert_free(key);
+    if (where == NULL) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "this machine's member still belongs to a cluster with a quorum (%s); "
+                   "nothing was changed, and this token was not used. Run kvctl member "
+                   "remove there first, or use a token from kvctl invite --replace. If a "
+                   "recovery has replaced that cluster, stop all its members first",
+                   where);
+}

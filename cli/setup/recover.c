@@ -1,0 +1,222 @@
+/* kvd init --from and --from-survivor: stages a single-member cluster with the recovered
+ * data, and replaces this machine's member with it. The new state has no CA, so the first
+ * start takes that from the trust file, as after kvd init. */
+#include "cli/setup/recover.h"
+
+#include <inttypes.h>
+#include <openssl/rand.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hex.h"
+#include "base/local_time.h"
+#include "base/log.h"
+#include "base/minmax.h"
+#include "cli/print/quote.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/network.h"
+#include "cli/setup/owner.h"
+#include "cli/setup/replacement.h"
+#include "node/backup/backup_folders.h"
+
+#define KEYS_SHOWN 10
+
+/* ---- the report ---- */
+
+const char *recovery_moment(struct recovery *r, int64_t revision, int64_t at_ms)
+{
+    char when[LOCAL_TIME_TEXT];
+
+    if (at_ms == 0 || !local_time_text(at_ms, when)) {
+        return installation_printf(r->in, "revision %" PRId64, revision);
+    }
+    return installation_printf(r->in, "revision %" PRId64 " of %s", revision, when);
+}
+
+static void add_line(struct recovery *r, const char *line)
+{
+    struct setup_record *record = &r->in->record;
+
+    record->report = installation_printf(r->in, "%s%s\n", record->report, line);
+}
+
+static const char *quoted(struct recovery *r, const char *text)
+{
+    char *plain = quote_unless_plain(slice_str(text));
+    const char *copy = arena_text(&r->in->arena, plain);
+
+    free(plain);
+    return copy;
+}
+
+static void report_members(struct recovery *r)
+{
+    struct installation *in = r->in;
+    const char *own = installation_url(in, in->record.address, in->record.peer_port);
+    const char *names = NULL;
+    bool has_moved = r->old.n_members > 0;
+
+    for (size_t i = 0; i < r->old.n_members; i++) {
+        const struct old_member *member = &r->old.members[i];
+        const char *name = installation_printf(in, "%s%s", old_member_name(member),
+                                               member->running ? " (still running)" : "");
+
+        if (strcmp(member->is.peer_url, own) == 0) {
+            has_moved = false;
+        } else {
+            names = names != NULL ? installation_printf(in, "%s, %s", names, name) : name;
+        }
+    }
+    if (names != NULL) {
+        add_line(r, installation_printf(in,
+                                        "Dropped members: %s. Run kvd join on each, or "
+                                        "keep it stopped: a majority of them would "
+                                        "resume the old cluster.",
+                                        names));
+    }
+    if (has_moved) {
+        add_line(r, "No old member had this address, so update the clients' endpoints.");
+    }
+}
+
+/* The administrators' keys of the members go with those members. */
+static void report_keys(struct recovery *r)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < r->state.n_user_keys; i++) {
+        const Kvd__V1__ListedKey *key = r->state.user_keys[i];
+        char id[2 * KEY_ID_SIZE + 1];
+
+        if (key->owner.len > 0 || key->id.len != KEY_ID_SIZE) {
+            continue;
+        }
+        if (n++ == 0) {
+            add_line(r, "These users' keys are valid again; repeat any later kvctl cert "
+                        "revoke or user delete:");
+        }
+        if (n <= KEYS_SHOWN) {
+            hex_encode(key->id.data, KEY_ID_SIZE, id);
+            add_line(r, installation_printf(r->in, "  %.16s  %s  %s", id,
+                                            quoted(r, key->user), quoted(r, key->name)));
+        }
+    }
+    if (n > KEYS_SHOWN) {
+        add_line(r, installation_printf(r->in, "  and %zu more; see kvctl cert list",
+                                        n - KEYS_SHOWN));
+    }
+}
+
+static void report_clients(struct recovery *r)
+{
+    static const char login[] = "a token from kvctl invite --user NAME, and kvctl login "
+                                "TOKEN --force";
+    const char *why = NULL;
+
+    /* A survivor has a trust file, but its database can lag behind its Raft log. */
+    if (r->in->options.from != NULL && r->ca.in_data == NULL) {
+        why = "The data is from a cluster without managed certificates";
+    } else if (r->ca.is_new) {
+        why = "The old CA's key is not here (see --ca-key), so the cluster has a new CA";
+    }
+    if (why != NULL) {
+        add_line(r, installation_printf(r->in, "%s. Every client needs %s.", why, login));
+    } else {
+        add_line(r,
+                 "The CA is kept, so clients reconnect with their certificates. Those "
+                 "that enrolled later need a new invitation, as do those that used the "
+                 "administrator's context of another machine's old member.");
+    }
+    if (why == NULL && r->ca.caveat != NULL) {
+        add_line(r, r->ca.caveat);
+    }
+    report_keys(r);
+    if (r->is_staged && !r->state.auth_enabled) {
+        add_line(r, "Authentication is disabled in this data, so every client that logs "
+                    "in has full access; see kvctl auth enable.");
+    }
+}
+
+/* ---- the command ---- */
+
+/* The salt makes the cluster's ID and its invitations unique. */
+static int prepare(struct recovery *r, struct err *err)
+{
+    struct installation *in = r->in;
+    struct setup_record *record = &in->record;
+    uint8_t random[16];
+    char salt[2 * sizeof(random) + 1];
+    const char *url;
+
+    if (network_choose(in, NULL, err) != 0) {
+        return err->code;
+    }
+    if (RAND_bytes(random, sizeof(random)) != 1) {
+        return err_set(err, ERR_IO, "cannot generate random bytes");
+    }
+    hex_encode(random, sizeof(random), salt);
+    record->invitation = arena_text(&in->arena, salt);
+    url = installation_url(in, record->address, record->peer_port);
+    r->state.arena = &in->arena;
+    r->restore = (struct restore_options){
+        .data_dir = replacement_data(in),
+        .name = record->name,
+        .initial_cluster = installation_printf(in, "%s=%s", record->name, url),
+        .initial_cluster_token = record->invitation,
+        .initial_advertise_peer_urls = url,
+        .past =
+            i64_max(in->options.past, backup_folders_highest_revision(in->backup_dir)),
+        .facts = &r->state};
+    log_setup(LOG_ERROR, LOG_CONSOLE); /* replayed entries log what happened long ago */
+    return replacement_open(in, err);
+}
+
+static int stage(struct recovery *r, struct err *err)
+{
+    struct installation *in = r->in;
+    int rc = owner_enter(in, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = in->options.from_survivor ? recover_survivor(r, err) : recover_backups(r, err);
+    if (rc == 0 && !in->options.dry_run) {
+        rc = recovered_ca_stage(in, &r->ca, &r->state, err);
+    }
+    owner_leave(in);
+    return rc;
+}
+
+static int commit(struct recovery *r, struct err *err)
+{
+    struct installation *in = r->in;
+
+    in->record.report = r->summary;
+    in->record.lifetime_s = r->ca.authority.lifetime_s;
+    report_members(r);
+    report_clients(r);
+    if (in->options.dry_run) {
+        return replacement_may_be_running(in) ? 0 : network_check_ports(in, err);
+    }
+    if (replacement_stop_member(in, err) != 0 || network_check_ports(in, err) != 0) {
+        return err->code;
+    }
+    return replacement_commit(in, err);
+}
+
+int setup_recover(struct installation *in, struct err *err)
+{
+    struct recovery *r = arena_zero(&in->arena, sizeof(*r));
+    int rc;
+
+    r->in = in;
+    rc = prepare(r, err);
+    if (rc == 0) {
+        rc = stage(r, err);
+    }
+    if (rc == 0) {
+        rc = commit(r, err);
+    }
+    recovered_ca_close(&r->ca);
+    return rc;
+}

@@ -1,0 +1,26 @@
+/* Shared by the files of kvd init --from and --from-survivor. */
+#ifndef KVD_CLI_SETUP_RECOVER_H
+#define KVD_CLI_SETUP_RECOVER_H
+
+#include "cli/setup/old_cluster.h"
+#include "cli/setup/recover_ca.h"
+#include "node/offline/restore.h"
+
+struct recovery {
+    struct installation *in;
+    struct restore_options restore; /* for the staged data directory */
+    struct state_facts state;       /* the result, before it becomes a new cluster's */
+    bool is_staged;                 /* false only in a dry run on a running survivor */
+    struct recovered_ca ca;
+    struct old_cluster old;
+    const char *summary; /* lines on what was reached and lost */
+};
+
+/* Each stages the data, chooses the CA and checks the old cluster. */
+int recover_backups(struct recovery *r, struct err *err);
+int recover_survivor(struct recovery *r, struct err *err);
+
+/* "revision 7 of 2026-12-18 14:05:07", without the time if at_ms is 0. */
+const char *recovery_moment(struct recovery *r, int64_t revision, int64_t at_ms);
+
+#endif

@@ -1,0 +1,144 @@
+/* kvd init --from. The backups are restored and verified while the old cluster may still
+ * run, so --dry-run can test them before anybody stops it. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/minmax.h"
+#include "cli/history/moment.h"
+#include "cli/history/restore_files.h"
+#include "cli/setup/recover.h"
+#include "node/backup/backup_folders.h"
+
+static void on_restored(void *owner, const struct restore_outcome *outcome)
+{
+    struct recovery *r = owner;
+    const struct backup_plan *plan = outcome->plan;
+    int64_t at_ms = plan->n_archives > 0 ? r->state.at_ms : outcome->about.taken_ms;
+
+    r->is_staged = true;
+    r->old.id = outcome->about.cluster;
+    r->summary = installation_printf(
+        r->in, "The backups are verified and restore %s. Any later writes are lost.\n%s",
+        recovery_moment(r, r->state.revision, at_ms), plan->notes ? plan->notes : "");
+}
+
+/* The shared messages name the options of kvctl snapshot restore. */
+static void rename_options(struct installation *in, struct err *err)
+{
+    static const char *const names[][2] = {{"--to-revision", "--rev"},
+                                           {"--to-time", "--at"}};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *at = strstr(err->text, names[i][0]);
+
+        if (at != NULL) {
+            err_set(err, err->code, "%s",
+                    installation_printf(in, "%.*s%s%s", (int)(at - err->text), err->text,
+                                        names[i][1], at + strlen(names[i][0])));
+        }
+    }
+}
+
+static int restore(struct recovery *r, struct err *err)
+{
+    const struct setup_options *o = &r->in->options;
+    struct backup_goal goal = {.revision = o->revision, .allow_gap = o->allow_gap};
+    struct restore_files how = {.restore = r->restore,
+                                .pipe = o->pipe,
+                                .allow_gap = o->allow_gap,
+                                .keeps_reserve = true,
+                                .checks_first = r->in->sets_owner,
+                                .report = on_restored,
+                                .owner = r};
+
+    how.restore.clones = o->force;
+    how.restore.past =
+        i64_max(how.restore.past, backup_folders_highest_revision(o->from));
+    if ((o->at != NULL && moment_parse(o->at, moment_now_ms(), &goal.at_ms, err) != 0) ||
+        restore_files_run(&how, o->from, &goal, err) != 0) {
+        rename_options(r->in, err);
+        return err_prefix(err, err->code, "nothing was changed");
+    }
+    return 0;
+}
+
+static int check_quorum(struct recovery *r, struct old_cluster *cluster,
+                        const char *which, struct err *err)
+{
+    if (old_cluster_ask(r->in, cluster, NULL, err) != 0) {
+        return err->code;
+    }
+    if (r->in->options.force || !old_cluster_has_quorum(cluster, NULL)) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "the backups are verified up to revision %" PRId64
+                   ", but a quorum of %s answers (%s); nothing was changed. To replace "
+                   "that cluster, stop all its members; to add this machine to it, use "
+                   "kvd join; to run a second cluster on purpose, add --force",
+                   r->state.revision, which, old_cluster_describe(r->in, cluster));
+}
+
+/* With a target, the operator wants an older state. */
+static int check_survivors(struct recovery *r, struct err *err)
+{
+    const struct setup_options *o = &r->in->options;
+    const struct old_member *best = NULL;
+    int64_t revision = r->state.revision;
+
+    if (o->at != NULL || o->revision != 0) {
+        return 0;
+    }
+    if (installation_has(r->in, r->in->data_dir, "IDENTITY")) {
+        r->summary = installation_printf(
+            r->in,
+            "%sThis machine's member was not compared with the backups, and may have "
+            "later writes; those stay only in its old data. --from-survivor keeps "
+            "them.\n",
+            r->summary);
+    }
+    for (size_t i = 0; i < r->old.n_members; i++) {
+        const struct old_member *member = &r->old.members[i];
+
+        if (member->status != NULL && member->status->header->revision > revision) {
+            revision = member->status->header->revision;
+            best = member;
+        } else if (member->running && member->status == NULL) {
+            r->summary = installation_printf(
+                r->in, "%s%s answers and may have later writes; see --from-survivor.\n",
+                r->summary, old_member_name(member));
+        }
+    }
+    if (best == NULL || o->force) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "the backups end at revision %" PRId64 ", but %s has survived with "
+                   "revision %" PRId64 "; nothing was changed. Run kvd init "
+                   "--from-survivor on its machine or, to lose those writes, add --force",
+                   r->state.revision, old_member_name(best), revision);
+}
+
+int recover_backups(struct recovery *r, struct err *err)
+{
+    uint64_t id;
+
+    if (restore(r, err) != 0 ||
+        recovered_ca_choose(r->in, r->state.trust, &r->ca, err) != 0) {
+        return err->code;
+    }
+    id = r->old.id;
+    if (r->ca.in_file != NULL && (r->ca.is_foreign || r->ca.in_data == NULL)) {
+        old_cluster_init(r->in, &r->old, r->ca.in_file, NULL);
+        if (check_quorum(r, &r->old, "this machine's current cluster", err) != 0) {
+            return err->code;
+        }
+    }
+    old_cluster_init(r->in, &r->old, r->ca.in_data != NULL ? r->ca.newest : NULL,
+                     &r->state);
+    r->old.id = r->ca.in_data == NULL ? id : 0;
+    if (check_quorum(r, &r->old, "the old cluster", err) != 0) {
+        return err->code;
+    }
+    return check_survivors(r, err);
+}

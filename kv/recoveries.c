@@ -1,0 +1,125 @@
+/* The list stays encoded, so that the lineage can be copied as a plain struct. */
+#include "kv/recoveries.h"
+
+#include <string.h>
+
+#include "api/decode.h"
+#include "base/check.h"
+#include "kv/kv_private.h"
+
+#define ARENA_MAX (4 * MIB)
+
+static Kvd__Command__Recoveries *decode(struct slice bytes, struct arena *arena)
+{
+    return (Kvd__Command__Recoveries *)api_decode_own(
+        &kvd__command__recoveries__descriptor, bytes, arena, NULL);
+}
+
+bool recoveries_load(struct recoveries *out, struct slice bytes)
+{
+    struct arena arena = {.max = ARENA_MAX};
+    bool valid = bytes.len <= RECOVERIES_BYTES && decode(bytes, &arena) != NULL;
+
+    out->len = valid ? bytes.len : 0;
+    if (out->len > 0) {
+        memcpy(out->bytes, bytes.ptr, out->len);
+    }
+    arena_close(&arena);
+    return valid;
+}
+
+Kvd__Command__Recoveries *kv_recoveries(const struct kv *kv, struct arena *arena)
+{
+    const struct recoveries *stored = &kv->lineage.recoveries;
+    Kvd__Command__Recoveries *list =
+        decode(arena_dup(arena, slice_of(stored->bytes, stored->len)), arena);
+
+    CHECK(list != NULL);
+    return list;
+}
+
+/* Drops the oldest recoveries until the list fits, and then members of the newest. */
+static void encode(struct kv *kv, Kvd__Command__Recoveries *list)
+{
+    struct recoveries *stored = &kv->lineage.recoveries;
+
+    while (kvd__command__recoveries__get_packed_size(list) > RECOVERIES_BYTES) {
+        if (list->n_items > 1) {
+            list->items++;
+            list->n_items--;
+        } else {
+            list->items[0]->n_members--;
+        }
+    }
+    stored->len = kvd__command__recoveries__pack(list, stored->bytes);
+}
+
+static void list_members(const struct kv *kv, struct arena *arena, Kvd__V1__Recovery *out)
+{
+    const struct kv_member *members;
+
+    out->n_members = kv_members(kv, &members);
+    out->members = arena_alloc(arena, out->n_members * sizeof(*out->members));
+    for (size_t i = 0; i < out->n_members; i++) {
+        Kvd__V1__FormerMember *former = arena_alloc(arena, sizeof(*former));
+
+        kvd__v1__former_member__init(former);
+        former->id = members[i].id;
+        former->name = (char *)members[i].name;
+        former->client_urls = (char **)members[i].client_urls;
+        former->n_client_urls = members[i].n_client_urls;
+        out->members[i] = former;
+    }
+}
+
+static void add(struct kv *kv, Kvd__V1__Recovery *recovery, bool clones)
+{
+    struct arena arena = {.max = ARENA_MAX};
+    Kvd__Command__Recoveries *list = kv_recoveries(kv, &arena);
+    Kvd__V1__Recovery **items = arena_alloc(&arena, (list->n_items + 1) * sizeof(*items));
+
+    recovery->revision = kv->meta.revision;
+    if (!clones) {
+        list_members(kv, &arena, recovery);
+    }
+    for (size_t i = 0; i < list->n_items; i++) {
+        items[i] = list->items[i];
+        if (clones) { /* its former members can be current ones of the original */
+            items[i]->n_members = 0;
+        }
+    }
+    items[list->n_items++] = recovery;
+    list->items = items;
+    encode(kv, list);
+    arena_close(&arena);
+}
+
+void recoveries_add_restore(struct kv *kv, bool clones)
+{
+    Kvd__V1__Recovery recovery = KVD__V1__RECOVERY__INIT;
+
+    add(kv, &recovery, clones);
+}
+
+void recoveries_add_forced(struct kv *kv, bool clones)
+{
+    Kvd__V1__Recovery recovery = KVD__V1__RECOVERY__INIT;
+
+    recovery.from_survivor = true;
+    recovery.at_ms = kv->wall_ms;
+    add(kv, &recovery, clones);
+}
+
+void recoveries_set_time(struct kv *kv)
+{
+    struct arena arena = {.max = ARENA_MAX};
+    Kvd__Command__Recoveries *list = kv_recoveries(kv, &arena);
+
+    for (size_t i = 0; i < list->n_items; i++) {
+        if (list->items[i]->at_ms == 0) {
+            list->items[i]->at_ms = kv->wall_ms;
+        }
+    }
+    encode(kv, list);
+    arena_close(&arena);
+}

@@ -1,0 +1,608 @@
+/* All of kvctl reload, from reload_run down to a real directory, against a model. Only
+ * the cluster, the clock and the child processes are simulated, and any read, write or
+ * child can fail. The model renders the store on its own and requires that:
+ *
+ * - a report that names no problem is not wrong for longer than a change takes to arrive;
+ * - once the faults stop, the files, the program, the report and the backup get there,
+ *   without a new event unless the manual asks for a switch.
+ *
+ * FROM=N and SEEDS=N set the first and last random run, and STRIDE=1 fails each single
+ * operation of the fixed run. SEED=N repeats one run and prints its log. */
+#include <criterion/criterion.h>
+#include <inttypes.h>
+#include <signal.h>
+
+#include "cli/files/folder_swap.h"
+#include "cli/reload/reload.h"
+#include "tests/unit/cli/reload/model_children.h"
+#include "tests/unit/cli/reload/model_cluster.h"
+
+#define SEEDS      100
+#define STRIDE     41
+#define FIXED      1000000 /* from this seed on: fixed runs, with the failing operation */
+#define ARRIVES_MS 6000    /* debounce, reads, a trial and ROLLOUT_LAG_MS */
+#define NOTICED_MS 80000   /* a local edit, or a host that cannot report */
+#define RETRIED_MS 600000
+
+enum layer {
+    LAYER_NONE,
+    LAYER_PLAIN,
+    LAYER_RELEASES,
+};
+
+static const char *const prefixes[] = {"/app", "/top"};
+
+static struct {
+    int seed;
+    struct reload_options options;
+    enum layer layers[2];
+    char folder[40], run[60], into[60], backup[60];
+    pthread_t service;
+    bool ending;
+    int n_releases;
+    int previous;      /* the release of /app before the last one */
+    int64_t saved_rev; /* for a restore */
+    bool edited;       /* since the last release */
+    bool ever_stuck;   /* a restore may bring back what needed a switch */
+    int64_t edited_ms;
+    struct files wanted;
+    int64_t
+        wrong_ms; /* since then the report is green although `wanted` is not installed */
+} w;
+
+static char abort_text[] = "aborted; SEED=0000000 repeats the run\n";
+
+static void require(bool condition, const char *what)
+{
+    if (!condition) {
+        struct files found = files_in(w.into);
+
+        folder_remove(w.folder);
+        cr_assert_fail("SEED=%d at %" PRId64 " ms: %s; wanted %s found %s", w.seed,
+                       now_ms, what, w.wanted.text, found.text);
+    }
+}
+
+/* ---- the model ---- */
+
+struct name {
+    char text[48];
+};
+
+static struct name join(const char *a, const char *b)
+{
+    struct name name;
+
+    snprintf(name.text, sizeof(name.text), "%s%s", a, b);
+    return name;
+}
+
+static struct name base_of(size_t layer)
+{
+    return w.layers[layer] == LAYER_RELEASES
+               ? join(find(join(prefixes[layer], "/current").text)->value, "")
+               : join(prefixes[layer], "/");
+}
+
+/* A file that is deleted from a release still belongs to it. */
+static const char *source_of(size_t layer, const char *path)
+{
+    struct name key = join(base_of(layer).text, path);
+    const struct change *found = find(key.text);
+
+    for (size_t i = 0; i < cluster.n && w.layers[layer] == LAYER_RELEASES; i++) {
+        if (found == NULL && strcmp(history[i].key, key.text) == 0) {
+            found = &history[i];
+        }
+    }
+    return found != NULL ? found->value : NULL;
+}
+
+static struct files rendering(void)
+{
+    const struct change *a = find("/db/a");
+    const struct change *b = find("/db/b");
+    const char *optional = b != NULL ? b->value : "none";
+    struct files files = {""};
+
+    add_file(&files, "main", source_of(0, "main"));
+    if (source_of(0, "db.kvt") != NULL) {
+        add_file(&files, "db", join(a != NULL ? a->value : "missing", optional).text);
+    }
+    if (source_of(0, "secret.kvt.enc") != NULL) {
+        add_file(&files, "secret", optional);
+    }
+    if (w.layers[1] != LAYER_NONE && source_of(1, "extra") != NULL) {
+        add_file(&files, "extra", source_of(1, "extra"));
+    }
+    return files;
+}
+
+/* As kvctl release status sees it, for all layers with releases. */
+static bool is_green(void)
+{
+    bool green = now_ms - cluster.renewed_ms < 60000;
+
+    for (size_t i = 0; i < 2 && green; i++) {
+        bool lower = i == 0 && w.layers[1] != LAYER_NONE;
+        const struct change *report =
+            find(join(prefixes[i], lower ? ".hosts/h/top" : ".hosts/h").text);
+        struct name base = base_of(i);
+        char expected[200];
+
+        if (w.layers[i] == LAYER_RELEASES) {
+            const char *id = base.text + strlen("/app/releases/");
+
+            base.text[strlen(base.text) - 1] = '\0';
+            snprintf(expected, sizeof(expected),
+                     "{\"release\":\"%s\",\"wanted\":\"%s\",\"state\":\"runs\","
+                     "\"why\":\"\",\"labels\":[]}",
+                     id, id);
+            green = report != NULL && strcmp(report->value, expected) == 0;
+        }
+    }
+    return green;
+}
+
+static bool has_reports(void)
+{
+    return w.layers[0] == LAYER_RELEASES || w.layers[1] == LAYER_RELEASES;
+}
+
+static void check_report(void)
+{
+    struct files wanted = rendering();
+    int64_t limit_ms = ARRIVES_MS;
+
+    if (lasts(FAULT_CLUSTER)) {
+        cluster.muted_ms = now_ms;
+    }
+    if (!has_reports() || !is_green() || !same_files(wanted, w.wanted) ||
+        same_files(wanted, files_in(w.into))) {
+        w.wrong_ms = now_ms;
+    }
+    w.wanted = wanted;
+    if (w.edited_ms > w.wrong_ms - 60000) {
+        limit_ms += NOTICED_MS;
+    }
+    if (cluster.muted_ms > w.wrong_ms - 20000 ||
+        faults.until_ms[FAULT_REPORT_DENIED] > w.wrong_ms - 20000) {
+        limit_ms += NOTICED_MS;
+    }
+    require(now_ms - w.wrong_ms < limit_ms, "the report is green, but the files differ");
+}
+
+static void pass_time(int64_t ms)
+{
+    for (int64_t until_ms = now_ms + ms; now_ms < until_ms;) {
+        pause_ms(until_ms - now_ms < 1000 ? until_ms - now_ms : 1000);
+        notify_all();
+        check_report();
+    }
+}
+
+static bool has_converged(void)
+{
+    const struct process *program = &children.processes[PROGRAM_PID];
+
+    w.wanted = rendering();
+    return same_files(w.wanted, files_in(w.into)) &&
+           same_files(w.wanted, children.seen) && (!has_reports() || is_green()) &&
+           (children.each ? !program->alive && program->code == 0 : program->alive);
+}
+
+static bool converges(int64_t within_ms)
+{
+    for (int64_t until_ms = now_ms + within_ms; now_ms < until_ms;) {
+        pass_time(4000);
+        if (has_converged()) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- operators ---- */
+
+static void switch_to(size_t layer, int number)
+{
+    char base[48];
+
+    snprintf(base, sizeof(base), "%s/releases/r%d/", prefixes[layer], number);
+    change_key(join(prefixes[layer], "/current").text, base);
+}
+
+static void add_source(const char *base, const char *path, const char *content,
+                       struct release_sum *sum)
+{
+    change_key(join(base, path).text, content);
+    release_sum_add(sum, slice_str(path), slice_str(content));
+}
+
+static void publish(size_t layer, const char *flaw)
+{
+    const struct filter_options *filter = &w.options.filter;
+    bool releases = w.layers[layer] == LAYER_RELEASES;
+    char id[48], content[48], text[RELEASE_SUM_TEXT], manifest[120];
+    struct release_sum sum;
+    struct name base;
+    int n = 1;
+
+    snprintf(id, sizeof(id), "%s/releases/r%d", prefixes[layer], ++w.n_releases);
+    snprintf(content, sizeof(content), "r%d%s", w.n_releases, flaw);
+    base = join(releases ? id : prefixes[layer], "/");
+    release_sum_begin(&sum);
+    if (layer == 0 && filter->render && (w.seed >= FIXED || draw(6) != 0)) {
+        add_source(base.text, "db.kvt", "{{/db/a}}{{/db/b|none}}", &sum);
+        n++;
+    }
+    add_source(base.text, layer == 0 ? "main" : "extra", content, &sum);
+    if (layer == 0 && filter->n_pipes > 0) {
+        add_source(base.text, "secret.kvt.enc", "{{/db/b|none}}", &sum);
+        n++;
+    }
+    release_sum_end(&sum, text);
+    if (releases) {
+        snprintf(manifest, sizeof(manifest), "{\"files\":%d,\"sha256\":\"%s\"}", n, text);
+        change_key(join(id, ".json").text, manifest);
+        switch_to(layer, w.n_releases);
+    }
+    commit();
+    w.ever_stuck |= w.edited || children.blamed || cluster.halted;
+    w.edited = children.blamed = cluster.halted = false;
+}
+
+static void change_value(void)
+{
+    static const char *const values[] = {"one", "two",   "three", "four",   "five",
+                                         "six", "seven", NULL,    "refuse", "crash"};
+
+    put(draw(2) == 0 ? "/db/a" : "/db/b", values[draw(ARRAY_LEN(values))]);
+}
+
+static void interfere(void)
+{
+    int kind = draw(60);
+
+    if (kind == 0) {
+        change_value();
+    } else if (kind == 1) {
+        compact();
+    }
+}
+
+static void edit_locally(void)
+{
+    char *path = mem_printf("%s/main", w.into);
+    char *store = folder_beside(w.into, ".raw");
+    int kind = draw(4);
+    int fd = kind == 0 ? open(path, O_WRONLY | O_APPEND) : -1;
+
+    fprintf(stderr, "[%" PRId64 "] local edit %d\n", now_ms, kind);
+    if (fd >= 0) {
+        CHECK(write(fd, "+", 1) == 1);
+        close(fd);
+    } else if (kind > 0) {
+        folder_remove(kind == 1 ? path : kind == 2 ? w.into : store);
+    }
+    if (kind < 3) {
+        w.edited = true;
+        w.edited_ms = now_ms;
+    }
+    free(store);
+    free(path);
+}
+
+static void reboot(bool wiped, bool starts);
+
+static void change_releases(void)
+{
+    static const char *const flaws[] = {"", "", "", "", "refuse", "crash"};
+    size_t layer = w.layers[1] != LAYER_NONE && draw(3) == 0;
+    struct name key = join(base_of(layer).text, layer == 0 ? "main" : "extra");
+    int kind = draw(8);
+    char id[48];
+
+    snprintf(id, sizeof(id), "/app/releases/r%d.json", w.previous);
+    if (kind == 0 && find(id) != NULL) {
+        switch_to(0, w.previous);
+        commit();
+    } else if (kind == 1 && (layer == 1 || w.layers[0] == LAYER_RELEASES)) {
+        put(key.text, NULL);
+    } else {
+        if (layer == 0 && w.layers[0] == LAYER_RELEASES) {
+            w.previous = (int)strtol(key.text + strlen("/app/releases/r"), NULL, 10);
+        }
+        publish(layer, flaws[draw(ARRAY_LEN(flaws))]);
+    }
+}
+
+static void disturb(void)
+{
+    int kind = draw(40);
+
+    if (kind < 12) {
+        change_value();
+    } else if (kind < 20) {
+        change_releases();
+    } else if (kind < 30) {
+        int64_t *until_ms = &faults.until_ms[draw(FAULT_COUNT)];
+
+        *until_ms = now_ms + (draw(3) == 0 ? 150000 : draw(20000));
+        notify_all();
+    } else if (kind < 34) {
+        faults.failing = faults.n_operations + 1 + draw(150);
+    } else if (kind == 34) {
+        compact();
+    } else if (kind == 35) {
+        w.saved_rev = cluster.rev;
+    } else if (kind == 36) {
+        restore(w.saved_rev);
+        w.edited |= w.ever_stuck;
+    } else if (kind == 37) {
+        edit_locally();
+    } else {
+        reboot(draw(2) == 0, true);
+    }
+}
+
+/* Changes only what no host could run, so that the rest depends on retries. */
+static void repair(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        struct name key = join("/db/", i == 0 ? "a" : "b");
+        const struct change *value = find(key.text);
+
+        if (value == NULL ? i == 0
+                          : strcmp(value->value, "refuse") == 0 ||
+                                strcmp(value->value, "crash") == 0) {
+            put(key.text, "repaired");
+        }
+    }
+    for (size_t i = 0; i < w.options.n_prefixes; i++) {
+        const struct change *file =
+            find(join(base_of(i).text, i == 0 ? "main" : "extra").text);
+
+        if (file == NULL || strstr(file->value, "refuse") != NULL ||
+            strstr(file->value, "crash") != NULL) {
+            publish(i, "");
+        }
+    }
+}
+
+/* ---- runs ---- */
+
+/* The service manager. */
+static void *run_service(void *unused)
+{
+    static const char *command[] = {"program", NULL};
+    static struct session session;
+
+    session.child = command;
+    while (!w.ending) {
+        struct err err = {0};
+        enum exit_code code = reload_run(&session, &w.options, &err);
+
+        fprintf(stderr, "[%" PRId64 "] exit %d: %s\n", now_ms, code, err.text);
+        CHECK(!children.processes[PROGRAM_PID].alive);
+        children.seen = (struct files){""};
+        cluster.muted_ms = now_ms;
+        pause_ms(w.ending ? 0 : 3000);
+    }
+    return NULL;
+}
+
+static void wipe(void)
+{
+    folder_remove(w.run);
+    mkdir(w.run, 0755);
+}
+
+/* Stops the service, and starts it again unless the run is over. */
+static void reboot(bool wiped, bool starts)
+{
+    w.ending = true;
+    fprintf(stderr, "[%" PRId64 "] SIGTERM, wipe %d\n", now_ms, wiped);
+    children.signal = SIGTERM;
+    wake(&children.signal);
+    pthread_join(w.service, NULL);
+    children.signal = 0;
+    w.ending = false;
+    if (wiped) {
+        wipe();
+    }
+    if (starts) {
+        pthread_create(&w.service, NULL, run_service, NULL);
+    }
+}
+
+static void choose_options(bool fixed)
+{
+    static const struct filter_pipe pipe = {".enc", "decrypt"};
+    int mode = fixed ? 0 : draw(3);
+
+    w.layers[0] = fixed || draw(6) != 0 ? LAYER_RELEASES : LAYER_PLAIN;
+    w.layers[1] = fixed || draw(2) == 0 ? LAYER_NONE : (enum layer)(1 + draw(2));
+    w.options = (struct reload_options){
+        .prefixes = prefixes,
+        .n_prefixes = w.layers[1] != LAYER_NONE ? 2 : 1,
+        .into = w.into,
+        .backup = fixed || draw(2) == 0 ? w.backup : NULL,
+        .check = fixed || draw(3) != 0 ? "check" : NULL,
+        .filter = {.render = fixed || draw(5) != 0, .pipes = &pipe},
+        .signal = mode == 1 ? SIGHUP : 0,
+        .each = mode == 2,
+        .at_most = !fixed && draw(4) == 0,
+        .grace_ms = 300,
+        .debounce_ms = draw(2) == 0 ? 10 : 100,
+        .settle_ms = 600,
+        .host.name = "h",
+    };
+    w.options.filter.n_pipes = w.options.filter.render && (fixed || draw(2) == 0);
+    children.each = w.options.each;
+    children.into = w.into;
+}
+
+static void begin_run(int seed)
+{
+    memset(&w, 0, sizeof(w));
+    memset(&cluster, 0, sizeof(cluster));
+    memset(&children, 0, sizeof(children));
+    memset(&faults, 0, sizeof(faults));
+    w.seed = seed;
+    snprintf(abort_text, sizeof(abort_text), "aborted; SEED=%07d repeats the run\n",
+             seed);
+    random_state = seed < FIXED ? (uint64_t)seed << 32 : 0;
+    now_ms = w.wrong_ms = 1000000;
+    mkdir("build", 0777);
+    snprintf(w.folder, sizeof(w.folder), "%s/kvd-model-XXXXXX",
+             access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "build");
+    cr_assert_not_null(mkdtemp(w.folder));
+    snprintf(w.run, sizeof(w.run), "%s/run", w.folder);
+    snprintf(w.into, sizeof(w.into), "%s/run/conf", w.folder);
+    snprintf(w.backup, sizeof(w.backup), "%s/backup", w.folder);
+    wipe();
+    choose_options(seed >= FIXED);
+    put("/db/a", "one");
+    for (size_t i = 0; i < w.options.n_prefixes; i++) {
+        publish(i, "");
+    }
+    w.saved_rev = cluster.rev;
+    pthread_create(&w.service, NULL, run_service, NULL);
+}
+
+static void end_run(void)
+{
+    for (size_t i = 0; i < FAULT_COUNT; i++) {
+        faults.until_ms[i] = faults.until_ms[i] < now_ms ? faults.until_ms[i] : now_ms;
+    }
+    faults.failing = faults.per_mille = 0;
+    cluster.meanwhile = NULL;
+    repair();
+    if (!converges(RETRIED_MS)) {
+        require(w.edited || children.blamed || cluster.halted, "it does not converge");
+        publish(0, "");
+        require(converges(RETRIED_MS), "it does not converge after a release");
+    }
+    pause_ms(RETRIED_MS);
+    require(has_converged(), "it does not stay converged");
+    if (w.options.backup != NULL) {
+        faults.until_ms[FAULT_CLUSTER] = NEVER;
+        reboot(true, true);
+        pause_ms(5000);
+        require(same_files(children.seen, w.wanted), "the backup is out of date");
+    }
+    reboot(false, false);
+    folder_remove(w.folder);
+}
+
+static void run_random(int seed)
+{
+    begin_run(seed);
+    faults.per_mille = draw(3) == 0 ? draw(10) : 0;
+    faults.no_exchange = draw(4) == 0;
+    cluster.meanwhile = draw(2) == 0 ? interfere : NULL;
+    for (int n = 2 + draw(24); n > 0; n--) {
+        int kind = draw(10);
+
+        pass_time(kind < 4 ? draw(300) : kind < 9 ? draw(12000) : draw(120000));
+        disturb();
+    }
+    if (draw(2) == 0) { /* no later event makes up for a change that is lost here */
+        int64_t lasting_ms = draw(3) == 0 ? 200000 : draw(15000);
+
+        faults.until_ms[draw(FAULT_COUNT)] = now_ms + lasting_ms;
+        if (draw(3) == 0) {
+            faults.until_ms[FAULT_REPORT_DENIED] = now_ms + lasting_ms;
+        }
+        change_value();
+        pass_time(lasting_ms);
+    }
+    pass_time(draw(15000));
+    end_run();
+}
+
+/* A start, a key change, a rollback, a release and a restart. Returns the number of
+ * operations. */
+static int64_t run_fixed(int failing)
+{
+    int64_t n_operations;
+
+    begin_run(FIXED + failing);
+    faults.failing = failing;
+    pass_time(2000);
+    put("/db/a", "two");
+    pass_time(8000);
+    publish(0, "crash");
+    pass_time(2000);
+    publish(0, "");
+    pass_time(2000);
+    reboot(true, true);
+    put("/db/b", "three");
+    pass_time(8000);
+    n_operations = faults.n_operations;
+    end_run();
+    return n_operations;
+}
+
+static int number_in(const char *variable, int otherwise)
+{
+    const char *text = getenv(variable);
+
+    return text != NULL ? (int)strtol(text, NULL, 10) : otherwise;
+}
+
+static FILE *real_stderr;
+
+static void name_seed(int number)
+{
+    ssize_t n = write(STDERR_FILENO, abort_text, sizeof(abort_text) - 1);
+
+    (void)n;
+}
+
+static void start(void)
+{
+    actors[0].used = true;
+    sem_init(&actors[0].turn, 0, 0);
+    signal(SIGABRT, name_seed);
+    real_stderr = stderr;
+    if (getenv("SEED") == NULL) {
+        stderr = fopen("/dev/null", "we");
+    }
+}
+
+static void stop(void)
+{
+    stderr = real_stderr;
+}
+
+TestSuite(model, .init = start, .fini = stop);
+
+Test(model, a_host_converges_or_says_that_it_has_not)
+{
+    int seed = number_in("SEED", 0);
+
+    if (seed >= FIXED) {
+        run_fixed(seed - FIXED);
+    } else if (seed > 0) {
+        run_random(seed);
+    }
+    for (int i = number_in("FROM", 1); seed == 0 && i <= number_in("SEEDS", SEEDS); i++) {
+        run_random(i);
+    }
+    for (int kind = 0; seed == 0 && kind < FAULT_COUNT; kind++) {
+        cr_assert_gt(n_injected[kind], 0, "fault %d never occurs", kind);
+    }
+}
+
+Test(model, any_single_operation_may_fail)
+{
+    int64_t n_operations = run_fixed(0);
+
+    cr_assert_gt(n_operations, 500);
+    cr_assert_eq(run_fixed(0), n_operations, "runs are deterministic");
+    for (int i = 1; i <= n_operations; i += number_in("STRIDE", STRIDE)) {
+        run_fixed(i);
+    }
+}

@@ -1,0 +1,437 @@
+/* Random leases, answers and stream failures against a model of the keeper. This file
+ * replaces the clock, the timers and the stream, so nothing depends on real time. */
+#include <criterion/criterion.h>
+#include <inttypes.h>
+
+#include "base/minmax.h"
+#include "cli/lib/keepalive.h"
+#include "cli/lib/resumable_stream.h"
+#include "cli/lib/socket.h"
+#include "rpc.pb-c.h"
+#include "tests/sim/world/sim_rng.h"
+
+#define STEPS        100000
+#define HANDLES      5
+#define IDS          3 /* fewer than handles: a program may adopt a lease twice */
+#define GROUP        64
+#define REQUESTS_MAX 256
+
+struct handle {
+    struct kept kept;
+    bool is_kept;
+    bool is_lost;
+    int n_losses; /* reported */
+    int renewals;
+    int64_t ttl_ms;
+    int64_t renewed_ms;  /* when the last answered request was sent */
+    int64_t earliest_ms; /* for the next request */
+    int64_t sent_ms;     /* of its unanswered request, or 0 */
+};
+
+struct request {
+    int64_t id;
+    int64_t sent_ms;
+};
+
+static struct handle handles[GROUP + 2];
+static size_t n_handles;
+static struct keeper *keeper;
+static struct sim_rng rng;
+static int64_t now_ms = 1000000;
+static struct list timers;
+
+/* The server keeps each lease at least until then. */
+static int64_t promised_ms[IDS + 1];
+
+static struct {
+    struct feed *feed; /* NULL while it is stopped */
+    const struct feed_events *events;
+    bool is_open;
+    bool is_garbled;
+    struct request requests[REQUESTS_MAX]; /* unanswered, oldest first */
+    size_t n_requests;
+} stream;
+
+static int64_t draw(int64_t below)
+{
+    return (int64_t)(sim_rng_next(&rng) % (uint64_t)below);
+}
+
+/* ---- the model ---- */
+
+static bool is_alive(const struct handle *h)
+{
+    return h->is_kept && !h->is_lost;
+}
+
+static int64_t until_ms(const struct handle *h)
+{
+    return h->renewed_ms + h->ttl_ms - h->kept.margin_ms;
+}
+
+static int64_t due_ms(const struct handle *h)
+{
+    return h->renewed_ms + h->ttl_ms / h->renewals;
+}
+
+static int64_t half_due_ms(const struct handle *h)
+{
+    return due_ms(h) - h->ttl_ms / h->renewals / 2;
+}
+
+static bool is_overdue(const struct handle *h)
+{
+    return is_alive(h) && h->sent_ms != 0 && now_ms >= h->sent_ms + h->ttl_ms / 6;
+}
+
+static void renew(struct handle *h, int64_t ttl_ms, int64_t sent_ms)
+{
+    h->ttl_ms = ttl_ms;
+    h->renewed_ms = sent_ms;
+    h->earliest_ms = half_due_ms(h);
+    h->sent_ms = 0;
+}
+
+static void close_stream(void)
+{
+    stream.is_open = stream.is_garbled = false;
+    stream.n_requests = 0;
+    for (size_t i = 0; i < n_handles; i++) {
+        handles[i].sent_ms = 0;
+    }
+}
+
+static void lose_stream(void)
+{
+    close_stream();
+    stream.events->lost(stream.feed, &(struct err){0});
+}
+
+/* ---- what the keeper calls ---- */
+
+int64_t clock_ms(void)
+{
+    return now_ms;
+}
+
+struct io *client_io(const struct client *client)
+{
+    return NULL;
+}
+
+void io_run(struct io *io, void (*fn)(void *arg), void *arg)
+{
+    fn(arg);
+}
+
+void io_clear_timer(struct io_task *task)
+{
+    if (task->waiting) {
+        task->waiting = false;
+        list_del(&task->link);
+    }
+}
+
+void io_set_timer(struct io *io, struct io_task *task, int64_t at_ms)
+{
+    io_clear_timer(task);
+    task->due_ms = at_ms;
+    task->waiting = true;
+    list_add_tail(&timers, &task->link);
+}
+
+void feed_start(struct feed *feed, struct io *io, const char *path, const char *name,
+                const struct feed_events *events)
+{
+    cr_assert_null(stream.feed);
+    stream.feed = feed;
+    stream.events = events;
+}
+
+void feed_stop(struct feed *feed)
+{
+    stream.feed = NULL;
+    close_stream();
+}
+
+bool feed_is_open(const struct feed *feed)
+{
+    return stream.is_open;
+}
+
+void feed_move_on(struct feed *feed, const char *why)
+{
+    bool has_reason = stream.is_garbled;
+
+    for (size_t i = 0; i < n_handles; i++) {
+        has_reason |= is_overdue(&handles[i]);
+    }
+    cr_assert(has_reason, "at %" PRId64 ": %s", now_ms, why);
+    lose_stream();
+}
+
+void feed_send(struct feed *feed, struct slice message)
+{
+    Etcdserverpb__LeaseKeepAliveRequest *req =
+        etcdserverpb__lease_keep_alive_request__unpack(NULL, message.len, message.ptr);
+    struct handle *h = handles;
+
+    while (h < handles + n_handles &&
+           !(is_alive(h) && h->sent_ms == 0 && h->kept.sent_ms == now_ms)) {
+        h++;
+    }
+    cr_assert(stream.is_open && h < handles + n_handles && h->kept.id == req->id &&
+                  now_ms >= h->earliest_ms && stream.n_requests < REQUESTS_MAX,
+              "at %" PRId64 ": an unexpected renewal", now_ms);
+    h->sent_ms = now_ms;
+    stream.requests[stream.n_requests++] = (struct request){req->id, now_ms};
+    etcdserverpb__lease_keep_alive_request__free_unpacked(req, NULL);
+}
+
+static void on_lost(struct kept *kept, const struct err *why)
+{
+    container_of(kept, struct handle, kept)->n_losses++;
+}
+
+/* ---- steps ---- */
+
+static void add(struct handle *h, int64_t id, int64_t ttl_ms, int64_t sent_ms)
+{
+    *h = (struct handle){.kept = {.id = id, .margin_ms = draw(20), .lost = on_lost},
+                         .is_kept = true,
+                         .renewals = 3};
+    renew(h, ttl_ms, sent_ms);
+    keeper_add(keeper, &h->kept, ttl_ms, sent_ms);
+}
+
+static void open_stream(void)
+{
+    stream.is_open = true;
+    stream.events->opened(stream.feed);
+}
+
+static void run_timers(void)
+{
+    struct list *at = timers.next;
+
+    while (at != &timers) {
+        struct io_task *task = container_of(at, struct io_task, link);
+
+        at = at->next;
+        if (task->due_ms <= now_ms) {
+            io_clear_timer(task);
+            task->run(task);
+            at = timers.next;
+        }
+    }
+}
+
+static void step_handle(void)
+{
+    struct handle *h = &handles[draw(HANDLES)];
+    int64_t id = 1 + draw(IDS);
+    int64_t ttl_ms = 1000 * (1 + draw(3));
+    int64_t sent_ms = now_ms - 50 * draw(10);
+
+    if (!h->is_kept) {
+        promised_ms[id] = i64_max(promised_ms[id], sent_ms + ttl_ms);
+        add(h, id, ttl_ms, sent_ms);
+    } else if (h->is_lost || draw(3) == 0) {
+        keeper_remove(&h->kept);
+        *h = (struct handle){0};
+    } else {
+        h->renewals = 2 + (int)draw(5);
+        h->earliest_ms = i64_min(h->earliest_ms, half_due_ms(h));
+        keeper_set_renewals(&h->kept, h->renewals);
+    }
+}
+
+static void send_answer(int64_t id, int64_t ttl_s)
+{
+    Etcdserverpb__LeaseKeepAliveResponse res =
+        ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
+    uint8_t bytes[32];
+    size_t len;
+
+    res.id = id;
+    res.ttl = ttl_s;
+    len = etcdserverpb__lease_keep_alive_response__pack(&res, bytes);
+    stream.events->message(stream.feed, slice_of(bytes, len));
+}
+
+/* Equal requests are interchangeable, so the answer may go to any of their handles. */
+static void answer_oldest(void)
+{
+    const int64_t ttl_s = draw(30) == 0 ? 0 : 1 + draw(3);
+    const struct request request = stream.requests[0];
+    struct handle *waiting[HANDLES];
+    size_t n_waiting = 0;
+
+    memmove(stream.requests, stream.requests + 1, --stream.n_requests * sizeof(request));
+    for (struct handle *h = handles; h < handles + HANDLES; h++) {
+        if (is_alive(h) && h->kept.id == request.id && h->sent_ms == request.sent_ms) {
+            waiting[n_waiting++] = h;
+        }
+    }
+    promised_ms[request.id] =
+        i64_max(promised_ms[request.id], request.sent_ms + ttl_s * 1000);
+    send_answer(request.id, ttl_s);
+    for (size_t i = 0; i < n_waiting; i++) {
+        struct handle *h = waiting[i];
+
+        if (h->kept.sent_ms == 0 || h->n_losses > 0 || i == n_waiting - 1) {
+            h->is_lost = ttl_s == 0;
+            renew(h, ttl_s * 1000, request.sent_ms);
+            return;
+        }
+    }
+}
+
+static void refuse_stream(void)
+{
+    struct feed *feed = stream.feed;
+
+    feed_stop(feed);
+    for (size_t i = 0; i < HANDLES; i++) {
+        handles[i].is_lost = handles[i].is_kept;
+    }
+    stream.events->refused(feed, 0, &(struct err){0});
+}
+
+static void step_stream(void)
+{
+    int64_t what = draw(200);
+
+    if (what == 0) {
+        refuse_stream();
+    } else if (what < 4) {
+        lose_stream();
+    } else if (!stream.is_open) {
+        open_stream();
+    } else if (what < 6) {
+        stream.is_garbled = true;
+        stream.events->message(stream.feed, slice_str("\xff"));
+        cr_assert_not(stream.is_open);
+    } else if (stream.n_requests > 0) {
+        answer_oldest();
+    } else {
+        send_answer(1 + draw(IDS), draw(2)); /* unrequested, so it changes nothing */
+    }
+}
+
+/* Often stops at a timer or just before it, where bounds show. */
+static void step_time(void)
+{
+    int64_t next_ms = now_ms + (draw(200) == 0 ? 2000 : 50 * draw(4));
+
+    if (draw(2) == 0) {
+        LIST_FOREACH (at, &timers) {
+            next_ms = i64_min(next_ms, container_of(at, struct io_task, link)->due_ms);
+        }
+        next_ms -= draw(2);
+    }
+    now_ms = i64_max(now_ms, next_ms);
+    run_timers();
+    for (struct handle *h = handles; h < handles + HANDLES; h++) {
+        h->is_lost |= h->is_kept && now_ms >= until_ms(h);
+        cr_assert_not(is_overdue(h), "at %" PRId64 ": the stream stays", now_ms);
+        cr_assert(!is_alive(h) || !stream.is_open || now_ms < due_ms(h) ||
+                      h->sent_ms != 0,
+                  "at %" PRId64 ": a renewal is late", now_ms);
+    }
+}
+
+static void compare(void)
+{
+    bool any_alive = false;
+
+    for (struct handle *h = handles; h < handles + HANDLES; h++) {
+        int64_t left_ms = h->is_kept ? keeper_left_ms(&h->kept) : 0;
+
+        cr_assert(left_ms == 0 ||
+                      now_ms + left_ms + h->kept.margin_ms <= promised_ms[h->kept.id],
+                  "at %" PRId64 ": a holder can outlive its lease", now_ms);
+        cr_assert(left_ms == (is_alive(h) ? i64_max(until_ms(h) - now_ms, 0) : 0) &&
+                      h->n_losses == h->is_lost,
+                  "at %" PRId64 ": %" PRId64 " ms left, %d losses", now_ms, left_ms,
+                  h->n_losses);
+        any_alive |= is_alive(h);
+    }
+    cr_assert_eq(stream.feed != NULL, any_alive);
+}
+
+/* ---- tests ---- */
+
+static void open_keeper(void)
+{
+    list_init(&timers);
+    keeper = keeper_new(NULL);
+}
+
+static void close_keeper(void)
+{
+    for (size_t i = 0; i < n_handles; i++) {
+        if (handles[i].is_kept) {
+            keeper_remove(&handles[i].kept);
+        }
+    }
+    keeper_free(keeper);
+    keeper = NULL; /* lets the leak check see what is left */
+    memset(handles, 0, sizeof(handles));
+}
+
+TestSuite(keepalive_model, .init = open_keeper);
+
+Test(keepalive_model, the_keeper_follows_the_model)
+{
+    n_handles = HANDLES;
+    for (int i = 0; i < STEPS; i++) {
+        int64_t what = draw(10);
+
+        if (what == 0) {
+            step_handle();
+        } else if (what < 6 && stream.feed != NULL) {
+            step_stream();
+        } else {
+            step_time();
+        }
+        compare();
+    }
+    close_keeper();
+    cr_assert(list_empty(&timers));
+}
+
+/* Lease 2 keeps the stream open while lease 1 is left and adopted again. */
+Test(keepalive_model, a_late_answer_does_not_count_for_a_later_request)
+{
+    n_handles = HANDLES;
+    promised_ms[2] = now_ms + 60000;
+    add(&handles[1], 2, 60000, now_ms);
+    add(&handles[0], 1, 1000, now_ms - 400);
+    open_stream();
+    keeper_remove(&handles[0].kept);
+    promised_ms[1] = now_ms + 1000;
+    add(&handles[0], 1, 1000, now_ms);
+    now_ms += 400;
+    run_timers();
+    cr_assert_eq(stream.n_requests, 2);
+    answer_oldest();
+    compare();
+    close_keeper();
+}
+
+Test(keepalive_model, leases_past_half_of_their_interval_join_a_due_renewal)
+{
+    n_handles = GROUP + 2;
+    add(&handles[0], 1, 6000, now_ms - 1000);
+    add(&handles[1], 2, 6000, now_ms + 1);
+    for (size_t i = 2; i < n_handles; i++) {
+        add(&handles[i], 1 + (int64_t)i, 6000, now_ms);
+    }
+    open_stream();
+    now_ms += 1000;
+    run_timers();
+    cr_expect_eq(handles[1].sent_ms, 0);
+    cr_expect_eq(stream.n_requests, GROUP);
+    close_keeper();
+}
