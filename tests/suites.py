@@ -3,9 +3,9 @@
 Long ones come first, so that all lanes end at about the same time. A suite that measures time
 or memory runs alone. Those with real members mostly wait for them.
 
-There are two stages. The first, ./tests/check, takes about 10 minutes on two cores including the
-build. The second, make check-long, has the suites created with long=True or named in SECOND_STAGE.
-Continuous integration runs both, within 30 minutes.
+There are two stages. The first, ./tests/check, takes about 12 minutes on two cores including the
+build. The second, make check-long, has the suites created with long=True or listed for it below.
+Continuous integration runs both, in about 50 minutes.
 """
 
 import glob
@@ -98,8 +98,9 @@ TSAN["soak"] = TSAN["check"] + (
     "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/key_rotation",
     "cluster/state_streaming", "cluster/tls", "interop/large_reads")
 CHAOS_TSAN = "lag,member-replace,rolling-restart"
-# Operations per second. A new member catches up only if it can apply much faster than that.
-TSAN_RATE = "100"
+# Operations per second. A new member catches up only if it can apply much faster than that,
+# so the higher rate needs an idle machine.
+TSAN_RATE = {"check": "100", "soak": "1000"}
 
 # Suites whose members serve all clients on two I/O threads, or hand over to them under load; so do
 # all those under ThreadSanitizer. IO_THREADS in the environment applies to every suite instead.
@@ -128,7 +129,7 @@ SECOND_STAGE = (
     "cluster/large_replies", "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
-    "cluster/io_threads", "cli/feed", "cli/feed_kills",
+    "cluster/io_threads", "cli/feed", "cli/feed_kills", "cli/feed_receivers",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
     "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "cluster/bursts", "cluster/defrag", "cluster/file_reload", "cluster/issuers",
@@ -136,14 +137,24 @@ SECOND_STAGE = (
     "cluster/managed_recovery", "cluster/stages", "cluster/state_streaming",
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
     "cli/login", "cli/renewal", "cli/cert_adopt",
-    "cli/rollouts", "cli/ambiguity", "cli/once_per",
+    "cli/rollouts", "cli/ambiguity", "cli/environments", "cli/once_per", "cli/load",
     "cluster/enroll",
-    "cluster/adopt", "cluster/renewal", "cluster/rotation",
+    "cluster/recover_exact", "cluster/adopt", "cluster/renewal", "cluster/rotation",
+    "cluster/member_each", "cluster/doctor_recovery",
     "cluster/backup_space", "cluster/listed_peers",
+    "cluster/member_backups",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
-    "cluster/setup", "cluster/setup_machine", "cluster/managed_remedies",
+    "cluster/setup", "cluster/setup_machine", "cluster/managed_remedies", "cluster/init_from",
+    "cluster/addresses", "cluster/doctor", "cluster/listed_keys", "cluster/pressure",
+    "cluster/reseed", "cluster/top",
+    "cluster/pauses", "cluster/scarcity", "cluster/refusals", "cluster/secrets", "cluster/why",
+    "cluster/clock_jumps", "cluster/tracing", "cli/release_steps", "interop/etcdctl_waits",
+    "unit/kv/fault", "unit/kv/sqlite/rewrite",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
+# Unit tests of the upper layers, which need most of the sanitizer build. In the first stage, the
+# simulator and real members run that code.
+SECOND_STAGE_FOLDERS = ("unit/chaos/", "unit/cli/", "unit/lib/", "unit/node/", "unit/sim/")
 
 
 class Suite:
@@ -154,7 +165,7 @@ class Suite:
         self.limit_seconds = limit_seconds
         self.alone = alone
         self.variables = variables or {}
-        self.long = long or name in SECOND_STAGE
+        self.long = long or name in SECOND_STAGE or name.startswith(SECOND_STAGE_FOLDERS)
         self.needs = needs  # make targets besides the servers and the command itself
         self.members = False  # whether it starts real ones
 
@@ -207,7 +218,8 @@ def clusters(effort):
     limits = {name: max(limit, 900)
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
                            "cluster/rotation", "cluster/runbooks", "cluster/listed_peers",
-                           "cluster/setup")}
+                           "cluster/setup", "cluster/init_from", "cluster/member_backups",
+                           "cluster/space")}
     limits["cluster/store_life"] = 600 if effort == "check" else 7200
     found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
                     alone=short(source) == "cluster/floods")
@@ -215,9 +227,10 @@ def clusters(effort):
     drills, = [suite for suite in found if suite.name == "cluster/drills"]
     drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
     drills.needs = ["released-" + MICROSECOND_RELEASE]
-    setup, = [suite for suite in found if suite.name == "cluster/setup"]
-    setup.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
-    setup.needs = ["released-" + UNMANAGED_RELEASE]
+    for suite in found:
+        if suite.name in ("cluster/setup", "cluster/init_from"):
+            suite.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
+            suite.needs = ["released-" + UNMANAGED_RELEASE]
     threads = dict(variables, IO_THREADS="2", IO_INLINE="false", VERIFY_THREADS="1")
     return found + [
         Suite("cluster/io_threads_" + name,
@@ -259,9 +272,12 @@ def power(effort):
 
 def units(effort):
     long = effort == "soak"
+    limits = {"tests/unit/cli/files/test_folder_move.c": 300,  # forks at each step
+              "tests/unit/cli/reload/test_model.c": 300}
     return [Suite(source[len("tests/"):-len(".c")].replace("test_", ""),
                   [path("build/san", source[:-len(".c")])],
-                  3600 if long else 120, variables={"FLIPS": FLIPS[effort], "DAYS": DAYS[effort]})
+                  3600 if long else limits.get(source, 120),
+                  variables={"FLIPS": FLIPS[effort], "DAYS": DAYS[effort]})
             for source in sources("tests/unit/**/test_*.c")]
 
 
@@ -288,9 +304,13 @@ def clients(effort):
                      MIRROR_SECONDS=MIRROR_SECONDS[effort], LONG=LONG[effort])
     limit = 300 if effort == "check" else 3600
     limits = {"lib/go": max(limit, 900),  # it may have to compile etcd's client
-              "lib/python": max(limit, 600)}
-    return [script(short(source), source, limits.get(short(source), limit), variables=variables)
-            for folder in ("interop", "cli", "lib")
+              "lib/python": max(limit, 600),
+              # 6,000 round trips in sequence, each of which waits for a busy processor
+              "interop/random_requests": max(limit, 900)}
+    # At full length, Python must serve thousands of locks within a TTL, which takes a whole core.
+    return [script(short(source), source, limits.get(short(source), limit), variables=variables,
+                   alone=effort == "soak" and short(source) == "lib/python")
+            for folder in ("lib", "cli", "interop")
             for source in sources("tests/%s/test_*.py" % folder)]
 
 
@@ -390,6 +410,7 @@ def repository(effort):
         Suite("console", ["nodejs", path("tests/unit/node/pages/console.mjs")], 30),
         script("judge", "tests/canary/test_judge.py", 30),
         script("cost_judge", "tests/canary/test_cost.py", 30),
+        script("mutation_operators", "tests/mutate/test_mutants.py", 120),
         script("docs/reference", "tests/docs/test_reference.py", 60),
     ]
 
@@ -435,7 +456,7 @@ def packages(effort):
 
 def sanitized(suites, effort):
     return [Suite("sanitized/" + os.path.basename(suite.name), suite.command,
-                  suite.limit_seconds * 2, long=True,
+                  suite.limit_seconds * 2, long=True, needs=["build/san/kvd"],
                   variables=dict(suite.variables, SERVER=path("build/san/kvd")))
             for suite in suites if suite.name in SANITIZED[effort]]
 
@@ -447,7 +468,7 @@ def thread_sanitized(suites, effort):
         script("tsan/canary", "tests/tsan/test_canary.py", 120, long=True,
                needs=[server, "build/tsan/race"]),
         Suite("tsan/chaos", [run, path("tests/chaos/run"), "--server", path(server), "--seed", "1",
-                             "--size", "3", "--rate", TSAN_RATE, *amount],
+                             "--size", "3", "--rate", TSAN_RATE[effort], *amount],
               400 if effort == "check" else 1800, long=True, needs=[server, "chaos-tools"]),
     ] + [Suite("tsan/" + os.path.basename(suite.name), [run, *suite.command],
                suite.limit_seconds * 2, variables=suite.variables, long=True, needs=[server])

@@ -146,8 +146,17 @@ class Member:
 
     def terminate(self, seconds):
         """SIGTERM; returns the exit code, None when it did not end in time."""
+        deadline = PACE.clock() + seconds
+        while self.running() and not self.handles_sigterm() and PACE.clock() < deadline:
+            time.sleep(0.01)
         self.process.terminate()
         return self.wait_end(seconds)
+
+    def handles_sigterm(self):
+        """False just after a start, when the signal would still kill the process."""
+        with open("/proc/%d/status" % self.process.pid, encoding="ascii") as status:
+            caught, = (line.split()[1] for line in status if line.startswith("SigCgt:"))
+        return bool(int(caught, 16) >> (signal.SIGTERM - 1) & 1)
 
     def wait_end(self, seconds):
         """The same for one that ends by itself."""

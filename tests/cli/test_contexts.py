@@ -127,6 +127,17 @@ class Clusters(Case):
     def name(self, *options, **more):
         return self.kvctl("get", "/app/name", "-w", "raw", *options, **more)
 
+    def test_files_that_an_editor_saved(self):
+        self.kvctl("context", "use", "prod")
+        self.write("pw", "secret\r\n\r\n  \n")
+        self.assertEqual(self.name(), "prod")
+        for text, hint in (("secret \n", "a space"), ("\u200bsecret", "invisible"), ("", "empty")):
+            self.write("pw", text)
+            self.assertRegex(self.name(code=ERROR), hint + ".*authentication failed")
+        self.write("pw", "secret")
+        self.set("prod", "--user", "root\xa0", "--password-file", "pw")
+        self.assertIn("user has the invisible character U+00A0", self.name(code=ERROR))
+
     def test_precedence(self):
         self.kvctl("context", "use", "prod")
         self.assertEqual(self.name(), "prod")

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """kvctl watch --batch: records, copies, failing commands, bad states and lost history."""
 
+import json
 import os
+import pty
 import re
 import shutil
 import signal
@@ -20,6 +22,9 @@ REREAD = ("--on-compacted", "reread")
 WAIT = "touch waits; until [ -e go ]; do sleep 0.05; done"
 # Stores the second batch, but does not acknowledge it until the file go exists.
 STALL = "%s; if [ -e first ]; then %s; fi; touch first" % (STORE, WAIT)
+# Reads its batch without storing it, and exits with 0 when it is interrupted.
+POLITE = ("trap 'exit 0' INT TERM HUP QUIT; cat >/dev/null; echo $$ >pid; mv pid group; "
+          "while :; do sleep 0.05; done")
 Process = subprocess.Popen[bytes]
 
 
@@ -87,6 +92,16 @@ class Records(Case):
              "prev_value": text},
             {"revision": first + 2, "index": 0, "type": "delete", "key_base64": "L2FwcC//AA==",
              "prev_value_base64": "gA=="}])
+
+    def test_unicode_line_separators_do_not_split_a_line(self) -> None:
+        text = "a\u2028\u2029\u0085\u2027\u00a8"
+        self.member.client.put(("/app/" + text).encode(), text.encode())
+        self.feed("--rev", "1")
+        self.await_replica()
+        self.assertEqual(json.loads(self.read("records").splitlines()[1])["value"], text)
+        self.spawn("watch", "kvctl", "watch", "--prefix", "/app/", "--rev", "1", "-w", "json")
+        self.await_output("watch", "}\n")
+        self.assertIsInstance(json.loads(self.read("watch.out").splitlines()[0]), dict)
 
     def test_a_revision_larger_than_a_batch_resumes_within_it(self) -> None:
         client = self.member.client
@@ -197,9 +212,10 @@ class Commands(Case):
         self.fill(5)
         for script in ("trap '' TERM; cat; sleep 600 & wait", "cat; sleep 600 &",
                        "trap 'exit 0' TERM; cat; sleep 600 & wait"):
-            self.fails(self.feed("--rev", "1", "--batch-timeout", "300ms", script=script), ERROR,
-                       "--batch-timeout")
-        self.feed()  # a surviving subprocess would hold the lock
+            self.fails(self.feed("--rev", "1", "--batch-timeout", "300ms",
+                                 script="exec 9>job; flock 9; " + script), ERROR, "--batch-timeout")
+            self.expect_exit("flock", self.spawn("flock", "flock", "job", "true"), 0)
+        self.feed()
         self.await_replica()
 
     def test_the_command_of_a_killed_feed_ends_before_the_next_one_starts(self) -> None:
@@ -211,6 +227,71 @@ class Commands(Case):
         self.feed(script="echo new >>order; sleep 0.1; " + STORE)
         self.await_replica()
         self.assertNotIn("new\nold", self.read("order"))
+
+    def await_group(self) -> int:
+        self.await_file("group")
+        group = int(self.read("group"))
+        os.remove(self.path("group"))
+        return group
+
+    def test_an_interrupted_command_acknowledges_nothing(self) -> None:
+        self.fill(5)
+        watch = ("kvctl", "watch", "--prefix", "/app/", *FILE, "--rev", "1", "--batch", "9", "--",
+                 "sh", "-c", POLITE)
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
+            feed = self.spawn("feed", "env", "--default-signal", *watch)
+            os.killpg(self.await_group(), number)
+            self.fails(feed, ERROR, "interrupted by signal %d" % number)
+        feed = self.spawn("feed", *watch)
+        self.await_group()
+        os.killpg(feed.pid, signal.SIGTERM)
+        self.expect_exit("feed", feed, -signal.SIGTERM)
+        for hang_up in (False, True):
+            keyboard, terminal = pty.openpty()
+            feed = subprocess.Popen(("env", "--default-signal", "setsid", "--ctty", *watch),
+                                    env=self.env, cwd=self.cluster.folder, stdin=terminal,
+                                    stdout=terminal, stderr=terminal)
+            self.addCleanup(self.stop, feed)
+            os.close(terminal)
+            self.await_group()
+            if not hang_up:
+                os.write(keyboard, b"\x03")
+                self.assertEqual(feed.wait(30), ERROR)
+            os.close(keyboard)
+            self.assertNotEqual(feed.wait(30), 0)
+        self.feed()
+        self.await_replica()
+
+    def test_a_signal_that_kvctl_ignores_repeats_the_batch(self) -> None:
+        self.fill(5)
+        self.spawn("feed", "env", "--ignore-signal=HUP", "kvctl", "watch", "--prefix", "/app/",
+                   *FILE, "--rev", "1", "--batch", "9", "--", "env", "--default-signal", "sh", "-c",
+                   "if [ -e first ]; then %s; exit; fi; touch first; %s" % (STORE, POLITE))
+        os.killpg(self.await_group(), signal.SIGHUP)
+        self.await_replica()
+
+    def test_a_daemon_of_the_command_does_not_lock_the_state(self) -> None:
+        self.fill(5)
+        feed = self.feed("--rev", "1", script="setsid sh -c 'echo $$ >pid; mv pid group; "
+                         "exec sleep 120' & until [ -e group ]; do sleep 0.05; done; false")
+        self.fails(feed, ERROR, "exited with 1")
+        self.addCleanup(os.kill, self.await_group(), signal.SIGKILL)
+        self.feed()
+        self.await_replica()
+
+    def test_what_does_not_fit_into_a_variable_is_in_a_file(self) -> None:
+        key, old, new = b"/app/\0", b"a\0b", b"x" * 110000
+        self.member.client.put(key, old)
+        revision = self.member.client.put(key, new)
+        self.env["KVD_WATCH_VALUE"] = "of an enclosing watch"
+        self.spawn("watch", "kvctl", "watch", "--prefix", "/app/", "--prev-kv", "--rev",
+                   str(revision), "--", "sh", "-c",
+                   'printf %s "${KVD_WATCH_VALUE-unset}" | cat - "$KVD_WATCH_KEY_FILE" '
+                   '"$KVD_WATCH_VALUE_FILE" "$KVD_WATCH_PREV_VALUE_FILE" >part; mv part all')
+        self.await_file("all")
+        self.assertEqual(self.read("all").encode(), b"unset" + key + new + old)
+        for text in ("KEY (a variable cannot", "VALUE and ETCD_WATCH_VALUE (too", "PREV_VALUE (a"):
+            self.assertIn("runs without KVD_WATCH_" + text, self.read("watch.out"))
 
     def test_wrong_options_are_explained(self) -> None:
         for options, text in (

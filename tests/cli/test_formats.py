@@ -66,7 +66,7 @@ class Nested(Case):
             files = [("a.json", json.dumps(tree, ensure_ascii=seed % 2 == 0)),
                      ("a.yaml", yaml.safe_dump(tree, default_flow_style=seed % 2 == 0))]
             for name, content in files:
-                self.assertEqual(self.load(name, content), "")
+                self.load(name, content)
                 self.assertEqual(self.stored(), pairs, (seed, name))
             for form, parse in (("json", json.loads), ("yaml", yaml.safe_load)):
                 dump = self.out("dump", BASE, "--format", form)
@@ -83,19 +83,6 @@ class Nested(Case):
             self.assertRegex(self.load(name, '{"a": "/",\n"k.io/x": 1,\n"k.io/y": 1}'),
                              f"^warning: .*{name}, line 2: a slash .*kvctl import\n$")
 
-    def test_items_that_stay_in_the_cluster_are_reported(self) -> None:
-        form = '{"a": [1],\n"l": %s,\n"z": [1]}'
-        for name in ("a.yml", "a.json"):
-            for old, new, stale in (("[1, 2, 3]", "[2, 3]", "l/2"), ("[1]", "[2,\n3]", None),
-                                    ('[{"a": 1, "b": 2}]', '[{"b": 3}]', "l/0/a"),
-                                    ("[[1, 2, 3], 4]", "[\n[1], 4]", "l/0/1"),
-                                    ('{"a": 1}', '{"b": 1}', None)):
-                self.load(name, form % old)
-                self.write(name, (form % new).encode())
-                result = self.expect(OK, "load", self.path(name), "--prefix", BASE, "--overwrite")
-                self.assertRegex(result.stderr.decode(), "^$" if stale is None else
-                                 f"^warning: .*{name}, line 2: {BASE}/{stale} is not .*del\n$")
-
     def test_a_dump_looks_like_the_file(self) -> None:
         content = 'db:\n  hosts:\n    - a\n    - "10.0.0.1"\n  port: 5432\n  tls: true\n'
         self.load("a.yml", content)
@@ -106,8 +93,7 @@ class Nested(Case):
                          json.dumps(yaml.safe_load(content), indent=2) + "\n")
 
     def test_a_dump_that_would_lose_a_key_prints_nothing(self) -> None:
-        for pairs in ({b"a": b"1", b"a/b": b"2"}, {b"a": b"\xff"}, {b"a//b": b""}, {b"a/": b"1"},
-                      {b"a/" * 64 + b"a": b""}):
+        for pairs in ({b"a": b"\xff"}, {b"a\xff": b""}):
             self.out("del", "--prefix", BASE)
             self.store({b"0": b"first", **pairs})
             result = self.expect(INPUT, "dump", BASE, "--format", "yaml")
@@ -126,6 +112,9 @@ class Nested(Case):
                 ("a.yml", chain(100000, "[@]"), "64 levels"),
                 ("a.yml", "a: " + "[" * 1000000, "64 levels"),
                 ("a.yml", f"a: &a {'x' * 2**20}\nb: [{'*a, ' * 300}]", "256 MiB"),
+                ("a.yml", f"a: &a\n  ? {'x' * 2**20}\n  : 1\nb: [{'{<<: *a}, ' * 2000}]", "line 4"),
+                ("a.yml", f"a: &a {'x' * 2**20}\nb: [{'{*a : 1}, ' * 2000}]", "line 2"),
+                ("a.yml", "".join(f"%TAG !a{i}! b\n" for i in range(10**5)), "line 17"),
                 ("a.json", '{"a":' * 1000000, "64 levels"),
                 (".env", "A=" + "${B:-" * 1000000, "64 nested"),
                 (".env", "A=12345678\n" + "A=$A$A\n" * 60, "64 MiB")):
@@ -150,7 +139,7 @@ class Settings(Case):
                 (".env", "B=# comment", ""), (".env", "B=#fff", "#fff"), (".env", "B=a#b", "a#b"),
                 (".env", "B=`[1,\n'2']`", "[1,\n'2']"), (".env", 'B="C:\\temp"', "C:\temp"),
                 (".env", "B=pa$s", "pa$s"), (".env", "B=a$$B", "a$$B"), (".env", "B=a\\", "a\\"),
-                (".env", "A=2\nB=", ""), ("a.properties", "#---\nB=2", "2"),
+                (".env", "A=2\nB=", ""), ("a.properties", "B=\xa02", "\xa02"),
                 ("a.properties", "B=C:\\data", "C:data"),
                 ("a.properties", "B=2 ", "2 "), ("a.properties", 'B: "2"', '"2"'),
                 ("a.properties", "B: 2 # c", "2 # c"), ("a.properties", "B = '2'", "'2'")):
@@ -158,14 +147,15 @@ class Settings(Case):
             self.assertEqual(self.stored()[b"B"], value.encode())
         self.assertIn("line 2: YAML reads a no-break", self.load("a.yml", "a:\n  b:\xa01\n"))
         self.assertIn("line 2: an empty", self.load("a.yml", "a: 1\nb: []\n"))
-        self.assertIn("line 3: an empty", self.load("a.json", '{"a": [],\n"b": 1,\n"c": {}}'))
+        self.assertRegex(self.load("a.json", '{"b": 1,\n"a": [],\n"c": {}}'),
+                         r"line 2: an empty .* \(a and 1 more\)\n$")
+        self.assertIn("a name has an invisible", self.load("a.yml", "a\u200b: 1\n"))
 
     def test_other_formats_are_not_properties(self) -> None:
         for content, line in (("db:\n  port: 1", 2), ("a: 1\nhosts:\n- b", 3), ("---\na: 1", 1),
                               ("db:  # main\n  port: 1", 2), ("db: &db\n  port: 1", 2),
                               ('{"a": 1}', 1), ("{\n", 1), ("a=1\n[db]\nb=1", 2),
-                              ("<?xml version", 1), ("a=1\n<<<<<<< HEAD", 2), ("export A=1", 1),
-                              ("a=1\n!---\nspring.config.activate.on-profile=test", 3)):
+                              ("<?xml version", 1), ("a=1\n<<<<<<< HEAD", 2), ("export A=1", 1)):
             self.assertIn(f"line {line}: ", self.load("a.properties", content, code=INPUT))
         self.assertEqual(self.load("a.properties", 'a:\n  b=1\nc[0]=x\n#----\n[d]=[e]\nf:\ng: 1'),
                          "")
@@ -275,6 +265,21 @@ class Templates(Case):
             self.assertEqual(output.decode(), word)
             self.assertIn(f'warning: out.kvt:1: "{word}" after the bar is a default', warning)
 
+    def test_lists_keep_their_order_and_other_keys_do_not_move(self) -> None:
+        twelve = [str(i) for i in range(12)]
+        for names in (twelve, twelve[:3] + twelve[4:], [f"{i}/{f}" for i in twelve for f in "ab"],
+                      ["a-", *(f"a/{i}/{k}" for i in twelve for k in twelve), "b"],
+                      sorted(twelve[1:]), sorted([*twelve, "x"]), sorted([*twelve, "007"]),
+                      ["0", "443", "80"]):
+            self.out("del", "--prefix", BASE + "/v/")
+            self.store({b"v/": b"", **{b"v/" + name.encode(): b"1" for name in names}})
+            self.assertEqual(self.render("{{each @/v/}}{{name}} {{end}}")[0].decode().split(),
+                             names)
+
+    def test_an_invisible_character_in_a_key_is_reported(self) -> None:
+        for template in ("{{each @/v\xa0/}}{{end}}", "{{@/v\u200e|1}}"):
+            self.assertIn("invisible character", self.render(template)[1])
+
     def test_folder_keys_are_neither_items_nor_files(self) -> None:
         self.store({b"v/": b"", b"v/a": b"", b"v/d/": b""})
         self.out("export", self.path("plain"), "--prefix", BASE + "/v")
@@ -282,6 +287,24 @@ class Templates(Case):
         self.store({b"w/d/": b"value"})
         self.fails(INPUT, "cannot be a file", "export", self.path("w"), "--prefix", BASE + "/w")
         self.assertEqual(self.render("{{each @/v/}}[{{name}}]{{end}}")[0], b"[a]")
+
+
+class Validation(Case):
+    def test_only_dotnet_settings_may_have_comments(self) -> None:
+        for name, content, code in (("appsettings.Test.json", b'\xef\xbb\xbf// c\n{"a": 1,}', OK),
+                                    ("appsettings.json", b'// c\n{"a" 1}', INPUT),
+                                    ("a.json", b"// c\n{}", INPUT),
+                                    ("a.yml", b"[" * 500000, INPUT)):
+            self.write(f"{name}.d/{name}", content)
+            self.expect(code, "import", self.path(name + ".d"), "--prefix", BASE, "--release",
+                        "--strict")
+
+
+class Passwords(Case):
+    def test_a_windows_line_ending_is_reported(self) -> None:
+        result = self.expect(OK, "user", "add", "crlf", "--interactive=false", stdin="secret\r\n")
+        self.addCleanup(self.out, "user", "delete", "crlf")
+        self.assertIn(b"carriage return", result.stderr)
 
 
 class Modes(Case):

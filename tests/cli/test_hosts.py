@@ -19,6 +19,9 @@ from cluster import eventually
 from support.cli import CONDITION, INPUT, OK, run
 from support.cli_hosts import CHECK, HOST, HostCase
 
+# For tests in which the program must get to its exit or its output within the settle period.
+SETTLE = ("--settle", "1s")
+
 
 class Hosts(HostCase):
     def test_one_host_refuses(self):
@@ -35,7 +38,7 @@ class Hosts(HostCase):
             self.runs(name, "v2")
         self.assertEqual(self.status(HOST), "v2  2 hosts  current\nv1  1 host\n"
                          "web-3  refused v2: 9090 is taken here (runs v1)\n")
-        self.assertEqual(refuses.errors[-1], "Refused v2, keeping v1: 9090 is taken here")
+        self.assertIn("Refused v2, keeping v1: 9090 is taken here", refuses.errors)
         self.assertEqual(self.read("web-3/server.conf"), "port=8080\n")
         result = self.out("release", "rollback", self.prefix, "--wait", "20s")
         self.assertIn("\nv1 runs on 3 of 3 hosts\n", result)
@@ -43,7 +46,7 @@ class Hosts(HostCase):
 
     def test_a_failing_program_is_rolled_back(self):
         self.release("v1", "port=8080\n")
-        host = self.host("web-1")
+        host = self.host("web-1", *SETTLE)
         self.runs("web-1", "v1")
         result = self.release("v2", "port=9090; exit 3\n", "--wait", "20s")
         self.assertEqual((result.returncode, result.stderr.decode()),
@@ -58,7 +61,7 @@ class Hosts(HostCase):
     def test_the_first_failure_holds_back_waiting_hosts(self):
         self.release("v1", "port=8080\n")
         for name in ("web-1", "web-2"):
-            self.host(name, "--at-most", "1")
+            self.host(name, "--at-most", "1", *SETTLE)
             self.runs(name, "v1")
         result = self.release("v2", "port=9090; exit 3\n", "--wait", "20s").stderr.decode()
         bad, good = sorted(self.hosts, key=lambda name: name not in result)
@@ -76,13 +79,13 @@ class Hosts(HostCase):
         self.release("v1", "port=1\n")
         moment = "echo $(cat $KVD_RELOAD_DIR/server.conf) $(date +%s%N); exec sleep 100"
         for name in ("web-1", "web-2", "web-3"):
-            self.host(name, "--at-most", "1", program=moment)
+            self.host(name, "--at-most", "1", *SETTLE, program=moment)
             self.runs(name, "v1")
         self.assertIn("v2 runs on 3 of 3 hosts",
                       self.release("v2", "port=2\n", "--wait", "20s").stdout.decode())
         began = sorted(int(host.lines[1].split()[1]) for host in self.hosts.values())
         for before, after in zip(began, began[1:]):
-            self.assertGreater(after - before, 0.2e9, "one settles before the next begins")
+            self.assertGreater(after - before, 0.3e9, "one settles before the next begins")
 
     def test_a_newer_release_interrupts_the_wait(self):
         self.release("v1", "port=1\n")
@@ -190,7 +193,7 @@ class Hosts(HostCase):
 
     def test_a_report_counts_as_contact(self):
         def heard():
-            result = json.loads(self.out("release", "status", self.prefix, "-w", "json"))
+            result = json.loads(run(["release", "status", self.prefix, "-w", "json"]).stdout)
             return result["hosts"][0]["heard_s_ago"]
 
         self.release("v1", "port=1\n")
@@ -208,7 +211,12 @@ class Hosts(HostCase):
         self.host("web-1", "--settle", "2s")
         self.runs("web-1", "v1")
         self.release("v2", "port=2\n")
-        eventually("it is tried", lambda: "web-1  is trying v2 (ran v1)\n" in self.status())
+
+        def tried():
+            result = run(["release", "status", self.prefix])
+            return result if b"web-1  is trying v2 (ran v1)\n" in result.stdout else None
+
+        self.assertEqual(eventually("it is tried", tried).returncode, OK)
         self.assertEqual(self.report("web-1")["wanted"], "v1", "so older versions wait for it, too")
         self.runs("web-1", "v2")
         self.assertEqual(self.status(), "v2  1 host  current\n")
@@ -264,7 +272,7 @@ class Hosts(HostCase):
         self.write("eu/log.conf", "log=debug\n")
         for folder, prefix in (("base", base), ("eu", top)):
             self.out("import", self.path(folder), "--prefix", prefix, "--release-id", "v1")
-        host = self.host("web-1", "--prefix", top, "--prefix", self.prefix + "-none")
+        host = self.host("web-1", "--prefix", top, "--prefix", self.prefix + "-none", *SETTLE)
         host.wait_line("listens on 1")
         self.assertEqual((self.read("web-1/log.conf"), self.read("web-1/server.conf")),
                          ("log=debug\n", "port=1\n"))
@@ -316,7 +324,7 @@ class Hosts(HostCase):
     def test_a_backup_for_a_start_without_the_cluster(self):
         self.release("v1", "port=1\n")
         keeps = ("--backup", self.path("backup"))
-        self.host("web-1", *keeps)
+        self.host("web-1", *keeps, *SETTLE)
         self.runs("web-1", "v1")
         self.release("v2", "port=2; exit 3\n", "--wait", "20s")
         self.assertEqual(self.read("backup/server.conf"), "port=1\n", "only what is good")

@@ -23,6 +23,7 @@ import unittest
 
 from support import cli as kvctl
 import timing
+from cluster import eventually
 from support.cli import (ARGUMENTS, BASE, CONDITION, CONNECTION, ERROR, ETCDCTL, INPUT, KVCTL, OK,
                          OUTCOME, TIMEOUT, Case, clean_environment, compare_folders, etcdctl, run)
 
@@ -290,14 +291,25 @@ class AsEtcdctl(Case):
         self.same_json("txn", stdin=text)
         self.same("txn", stdin=b"\nput %s/a 1 --prev-kv\n\n\n" % BASE.encode())
 
+    def statuses(self, their_format, our_format):
+        """Both outputs of one state: a background write changes the database's sizes."""
+        def unchanged():
+            before = self.out("endpoint", "status", "-w", our_format)
+            theirs = etcdctl(["endpoint", "status", "-w", their_format])
+            return before == self.out("endpoint", "status", "-w", our_format) and (theirs, before)
+
+        theirs, ours = eventually("the status is steady", unchanged)
+        self.assertEqual(theirs.returncode, OK, theirs.stderr)
+        return theirs.stdout, ours
+
     def test_cluster(self):
         self.same("member", "list")
         self.same("member", "list", "-w", "fields")
         self.same_json("member", "list")
-        self.same("endpoint", "status")
+        self.assertEqual(*self.statuses("simple", "simple"))
         # A newer server has fields that etcdctl may not know.
-        theirs = json.loads(etcdctl(["endpoint", "status", "-w", "json"]).stdout)[0]["Status"]
-        ours = json.loads(self.out("endpoint", "status", "-w", "json-base64"))[0]["Status"]
+        theirs, ours = (json.loads(text)[0]["Status"]
+                        for text in self.statuses("json", "json-base64"))
         self.assertEqual(theirs, {name: ours[name] for name in theirs})
 
     def test_errors_have_the_same_codes(self):

@@ -129,6 +129,14 @@ class Integrity(Case):
         self.assertEqual({name: one["modified"] for name, one in self.listed().items()},
                          {"v1": True, "v1-again": False})
 
+    def test_a_pointer_that_names_no_release_is_not_called_a_damaged_release(self):
+        self.release("v1")
+        self.out("put", P + "/current@canary", "nonsense")
+        self.assertEqual(self.doctor(),
+                         [f"The pointer {P}/current@canary names no release of {P}."])
+        self.out("del", P + "/current@canary")
+        self.assertEqual(self.doctor(), [])
+
     def test_a_rewritten_manifest_does_not_hide_an_edit(self):
         self.release("v1")
         self.release("other", "--to", "none")

@@ -14,6 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import cli as kvctl
 from support.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
+from client import etcdrpc
+from cluster import eventually
 
 APP = BASE + "/app"
 OTHER = BASE + "/other"
@@ -233,6 +235,45 @@ class Quotas(Case):
             self.release("v4", "--keep", "2", files=files)
             self.assertEqual((self.stored(), self.received()), (["v3", "v4"], files))
 
+    def test_keep_makes_room_in_the_release_log(self) -> None:
+        for count in (1, 130):  # one transaction, and several
+            self.out("del", "--prefix", BASE)
+            run(["quota", "delete", QUOTA])
+            for number in range(1, 9):
+                self.release("v%d" % number, "--keep", "3",
+                             files={"f%d" % i: b"%d" % number for i in range(count)})
+                if number == 4:
+                    self.fill()
+            for step in (b"from v8 back to v7", b"from v7 back to v6"):
+                self.assertIn(step, self.out("release", "rollback", APP))
+
+    def test_rollback_uses_the_reserve_under_nospace(self) -> None:
+        server = kvctl.Server({"--quota-backend-bytes": str(2 << 20)})
+        self.addCleanup(server.close)
+
+        def out(*args: str) -> bytes:
+            return bytes(self.out(*args, endpoints=server.endpoint))
+
+        out("quota", "set", OTHER + "/", "--keys", "100")
+        for prefix in (APP, OTHER):
+            for name, to in (("v1", []), ("v2", []), ("v3", ["--to", "eu"])):
+                out("import", self.stage({"a": name.encode()}), "--prefix", prefix,
+                    "--release-id", name, *to)
+        lease = json.loads(out("lease", "grant", "1h", "-w", "json"))["ID"]
+        for i in range(400):  # leased, so that the reserve admits what exceeds the quota
+            server.member.client.call("KV/Put", etcdrpc.PutRequest(
+                key=b"/fill/%d" % i, value=b"x" * 7000, lease=lease))
+        eventually("the alarm is raised", lambda: b"NOSPACE" in out("alarm", "list"))
+        for prefix in (APP, OTHER):
+            out("release", "rollback", prefix)
+            out("release", "rollback", prefix, "--message", "the store is full")
+            self.assertEqual(out("get", prefix + "/current", "--print-value-only"),
+                             prefix.encode() + b"/releases/v1/\n")
+        self.assertIn(b"the store is full", out("release", "log", APP))
+        for args in (("put", APP + "/current", "x"),
+                     ("import", self.stage({"a": b"v4"}), "--prefix", APP)):
+            self.fails(ERROR, "database space exceeded", *args, endpoints=server.endpoint)
+
     def test_a_release_replaces_plain_keys_in_a_full_prefix(self) -> None:
         self.out("import", self.stage({"f%d" % i: b"x" * 200 for i in range(9)}), "--prefix", APP)
         self.fill()
@@ -287,6 +328,49 @@ class Checks(Case):
         self.release("v1", "--strict", files={
             "a.yml": b"a: &a {k: k}\nb: {<<: *a, <<: *a, k: [k, k]}\n? [k]\n: a\n---\na: 1\n",
             "b.kvt": b"{{host}} {{/missing|1}}"})
+
+    def test_an_empty_list_gets_a_note_and_passes_strict(self) -> None:
+        source = self.stage({"a.kvt": b"{{each %s/web/}}{{value}}{{end}}" % OTHER.encode()})
+        command = ["import", source, "--prefix", APP, "--strict"]
+        self.assertIn(b"note: no key begins with", self.expect(OK, *command).stderr)
+        self.out("put", OTHER + "/web/1", "a")
+        self.assertNotIn(b"no key begins with", self.expect(OK, *command).stderr)
+
+    def test_the_log_explains_a_pointer_that_a_recovery_wrote(self) -> None:
+        before = self.release("v1")
+        self.release("v2")
+        self.assertNotIn(b"recover", self.out("release", "log", APP))
+        self.out("recover", APP + "/", "--exact", "--rev", str(before))
+        self.assertRegex(self.out("release", "log", APP), b"v1 -> v1 .*kvctl recover")
+
+    def test_every_activation_applies_the_checks_of_hosts(self) -> None:
+        def reads(first: int, last: int) -> bytes:
+            return b"".join(b"{{/flag/%d|off}}" % i for i in range(first, last))
+
+        def activates(text: str, *args: str) -> None:
+            before = self.revision()
+            env = {"VISUAL": "sed -i s/1/2/", "TMPDIR": self.folder}
+            self.fails(INPUT, text, *args, "--strict", env=env)
+            self.assertEqual(self.revision(), before)
+            self.assertRegex(self.expect(OK, *args, env=env).stderr.decode(), "warning: .*" + text)
+
+        for text, files in (("limit is 256", {"a.kvt": reads(0, 200), "b.kvt": reads(200, 257)}),
+                            ("the same file", {"a": b"", "a.kvt": b""}),
+                            ("a file and the", {"a/b": b"", "a.kvt": b""}),
+                            ("/missing", {"a.kvt.kvt": b'{{"{{"}}/missing}}'}),
+                            ("/missing", {"a.kvt": b"{{/missing}}"})):
+            self.out("del", "--prefix", BASE)
+            conf = self.stage({**files, "edited": b"1"})
+            activates(text, "import", conf, "--prefix", APP, "--release-id", "bad", "--to", "none")
+            activates(text, "release", "switch", APP, "bad")
+            self.assertNotEqual(run(["reload", "--prefix", APP, "--into", self.path("host"),
+                                     "--render", "--", "true"]).returncode, OK)
+            activates(text, "release", "promote", APP, OTHER)
+            activates(text, "release", "edit", OTHER, "edited", "--yes")
+            self.release("good", "--strict", files={"a.kvt": reads(0, 256)})
+            activates(text, "release", "rollback", APP)
+            self.out("release", "switch", APP, "good", "--strict")
+            self.assertIn(text, self.expect(OK, "undo", str(self.revision())).stderr.decode())
 
     def test_a_malformed_template_does_not_go_live(self) -> None:
         self.rejects(INPUT, "remove .kvt from its name", "import", self.stage({"a.kvt": b"{{/a}"}),

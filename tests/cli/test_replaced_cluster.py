@@ -77,10 +77,13 @@ class ReplacedCluster(cli_relay.Case):
         self.member.client.put(b"/conf/a", b"1")
         self.enqueue("holder", "elect", "svc", "me")
         self.enqueue("waiter", "lock", "svc")
-        self.start("listen", "elect", "--listen", "svc")
+        self.start("listen", "elect", "--listen", "svc", "--debug")
         self.start("watch", "watch", "/conf/a", "--rev", "1", "--", "touch", "watch.runs")
         self.start("reload", "reload", "--prefix", "/conf", "--into", "conf", *LATER, "reload")
-        self.await_output("listen", "me")
+        self.await_output("listen", "me\n")
+        # A client without a command fetches its cluster's origin in the background, before the
+        # member list. Until then it takes another cluster at its address for a restored one.
+        self.await_output("listen", "listed the members")
         self.await_job("watch")
         self.await_job("reload")
         self.rebuild("other")

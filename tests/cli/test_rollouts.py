@@ -133,6 +133,62 @@ class Failures(RolloutCase):
         self.host("web-1").wait_line("listens on 1")
 
 
+class Convergence(RolloutCase):
+    def findings(self) -> list[str]:
+        """What kvctl doctor says about the hosts of this test."""
+        return [line for line in run(["doctor"]).stdout.decode().splitlines()
+                if "of %s " % self.prefix in line]
+
+    def test_a_refusal_is_reported_by_doctor_and_retried(self) -> None:
+        self.running_host("--check", "[ ! -e %s ]" % self.path("down"))
+        self.assertEqual(self.findings(), [])
+        self.write("down")
+        self.rejected("v2", "port=2\n")
+        self.assertIn("Host web-1 of %s refused v2: the check ended with 1 (runs v1)."
+                      % self.prefix, "".join(self.findings()))
+        self.assertNotEqual(run(["doctor"]).returncode, OK)
+        os.remove(self.path("down"))
+        self.runs("web-1", "v2")
+        self.assertEqual(self.findings(), [])
+
+    def test_a_host_that_waits_with_old_values_says_so(self) -> None:
+        self.write("conf/db.kvt", "{{%s.db | one}}" % self.prefix)
+        self.running_host("--render", "--at-most", "1")
+        lock = self.start("lock", "--slots", "1", self.prefix + ".hosts/.turns", "--",
+                          "sh", "-c", "echo held; cat")
+        lock.wait_line("held")
+        self.out("put", self.prefix + ".db", "two")
+        why = "it has not applied the latest change yet"
+        self.reports("web-1", why=why)
+        self.assertIn("web-1  runs v1, but " + why, self.status(HOST))
+        self.assertIn(why, "".join(self.findings()))
+        late = self.release("v1", "port=1\n", "--wait", "200ms")
+        self.assertEqual((late.returncode, late.stderr.decode()),
+                         (HOST, "Error: v1 runs on 0 of 1 hosts; web-1 runs v1, but %s\n" % why))
+        lock.process.stdin.close()
+        self.reports("web-1", why="")
+        self.assertEqual(self.read("web-1/db"), "two")
+        self.assertEqual(self.release("v1", "port=1\n", "--wait", "30s").returncode, OK)
+        self.status()
+
+    def test_a_host_that_has_not_seen_a_switch_fails_the_status(self) -> None:
+        host = self.running_host()
+        host.signal(signal.SIGSTOP)
+        try:
+            self.release("v2", "port=2\n")
+            self.assertIn("web-1  has not applied v2 yet", self.status(HOST))
+        finally:
+            host.signal(signal.SIGCONT)
+        self.runs("web-1", "v2")
+        self.status()
+
+    def test_a_switch_to_the_same_files_replaces_a_local_edit(self) -> None:
+        self.running_host()
+        self.write("web-1/server.conf", "port=7\n")
+        self.out("release", "switch", self.prefix, "v1")
+        self.contains("web-1/server.conf", "port=1\n")
+
+
 class Reboots(RolloutCase):
     def test_a_reboot_keeps_the_backup_and_does_not_retry_a_failed_release(self):
         args = ("--backup", self.path("backup"), "--settle", "1s")

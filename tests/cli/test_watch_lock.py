@@ -57,8 +57,7 @@ class Leases(Case):
     def test_keep_alive_goes_on_until_the_lease_is_gone(self):
         lease = self.grant("3")
         running = self.start("lease", "keep-alive", lease)
-        time.sleep(4)
-        self.assertGreaterEqual(len(running.lines), 3)
+        self.assertTrue(running.wait_lines(5, LIMIT))  # one per second, so beyond the TTL
         self.out("lease", "revoke", lease)
         self.assertEqual(running.wait(), CONDITION)
         self.assertIn("expired or revoked.", running.lines[-1])
@@ -93,7 +92,8 @@ class Watches(Case):
             return any("begin" in line for line in running.lines)
 
         eventually("the watch begins", seen)
-        time.sleep(0.2)
+        self.put("/begin", "last")
+        eventually("all of these puts are printed", lambda: running.lines[-1] == "last")
         running.lines.clear()
         return running
 
@@ -164,9 +164,9 @@ class Watches(Case):
     def test_a_state_goes_on_where_it_ended(self):
         state = self.path("state")
         running = self.watch("--state", state)
-        self.put("/a", "1")
+        revision = self.put("/a", "1")
         running.wait_line(BASE + "/a")
-        time.sleep(0.2)
+        eventually("it saves", lambda: "\nrevision %d events 0\n" % revision in self.read("state"))
         running.stop()
         self.put("/b", "2")
         lines = "\n".join("put %s/%s 3" % (BASE, name) for name in "cde")
@@ -422,9 +422,13 @@ class Locks(Case):
 
     def test_locks_inside_each_other_in_opposite_order_are_refused(self):
         names = [self.name, self.name + "2"]
-        both = [self.start("lock", outer, "--", "sh", "-c", "echo ready; sleep 0.5; %s; echo $?"
+        both = [self.start("lock", outer, "--", "sh", "-c", "echo ready; read go; %s; echo $?"
                            % self.inner(inner, "true", "--wait", "20s"))
                 for outer, inner in (names, names[::-1])]
+        for one in both:
+            one.wait_line("ready")
+        for one in both:
+            one.say("\n")
         codes = sorted(eventually("its inner lock ends", lambda one=one: one.lines[1:2])[0]
                        for one in both)
         self.assertEqual(codes, ["0", "1"], "one is refused, so that the other goes on")
@@ -528,8 +532,9 @@ class Protection(Case):
         eventually("the lock is free", lambda: "free" in self.out("lock", "show", self.name))
 
     def test_contact_that_comes_back_in_time_costs_nothing(self):
-        holder = self.start("lock", self.name, "--ttl", "10", "--", "sh", "-c", "sleep 4; exit 6")
-        time.sleep(1)
+        holder = self.start("lock", self.name, "--ttl", "10", "--", "sh", "-c",
+                            "echo runs; sleep 4; exit 6")
+        holder.wait_line("runs")
         kvctl.server.member.pause()
         time.sleep(2)
         kvctl.server.member.resume()
@@ -705,6 +710,7 @@ class Reloads(Case):
         self.out("del", self.prefix + "/b/c")
         eventually("the folder is new as a whole",
                    lambda: os.listdir(self.path("into")) == ["a"])
+        eventually("it is restarted", lambda: running.lines.count("runs 2") == 2)
         self.put("/conf/a", "2")
         time.sleep(0.5)
         self.assertEqual(running.lines.count("runs 2"), 2, "the same again is no change")

@@ -7,6 +7,7 @@ It must be missing, at the latest, a TTL, an election timeout and 3 s after that
 no leader.
 """
 
+import itertools
 import random
 import threading
 import time
@@ -50,11 +51,13 @@ class Lease:
         assert not self.keeper.is_alive(), "no renewal was answered for a minute"
 
     def renew_all_the_time(self):
-        choice = random.Random(self.id)
+        """Takes the members in turn: each attempt on a paused one uses up a second of the TTL."""
+        members = self.cluster.members
+        upcoming = itertools.cycle(random.Random(self.id).sample(members, len(members)))
         answered = True
         while not (answered and self.stopping.is_set()) and self.lost is None:
             answered = False
-            with Api(choice.choice(self.cluster.members).endpoint) as api:
+            with Api(next(upcoming).endpoint) as api:
                 stream = api.stream("etcdserverpb.Lease/LeaseKeepAlive")
                 while not (answered and self.stopping.is_set()):
                     answered = self.renew(stream)

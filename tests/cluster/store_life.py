@@ -31,7 +31,7 @@ OPTIONS = {"--quota-backend-bytes": str(QUOTA), "--auto-compaction-retention": "
 ROW_BYTES = 55  # measured in the file: what a row takes beside its key and value
 USAGE_SLACK = 128 << 10  # empty tables, members, leases and the steady writer's last rows
 FILE_SLACK = 5 * MIB
-# docs/sizing.md: 1.25 times what is retained, a growth step, and two segments.
+# 1.25 times what is retained, a growth step, and two segments.
 LOG_BOUND = 2.25 * VOLUME_BYTES / 16 + 2 * VOLUME_BYTES / 1024
 VALUE_SIZES = ((100, 500), (200, 300), (900, 3000), (2050, 2200), (3000, 40000))
 TXN_BYTES = 256 << 10

@@ -2,16 +2,14 @@
 """Clients and members find members whose addresses have changed."""
 
 import os
+import pathlib
 import subprocess
-import time
 import unittest
 
 import names
 import report
 from cluster import WRAPPER, Cluster, environment, eventually
 from secure import KVCTL, SecureCluster, SecureMember, cert
-
-LEARNED_SECONDS = 2.5  # a client has fetched the member list by then
 
 
 class KvctlWatch:
@@ -21,7 +19,7 @@ class KvctlWatch:
         self.path = os.path.join(cluster.folder, "watch.out")
         with open(self.path, "wb") as out:
             self.process = subprocess.Popen(
-                WRAPPER + [KVCTL, "--endpoints", member.endpoint, "watch", "key"],
+                WRAPPER + [KVCTL, "--endpoints", member.endpoint, "--debug", "watch", "key"],
                 stdout=out, stderr=out, env=environment())
 
     def __enter__(self):
@@ -47,7 +45,8 @@ class Clients(unittest.TestCase):
                            lambda: first.metric("etcd_debugging_mvcc_watcher_total") == 1)
                 second.client.put(b"key", b"before")
                 watch.wait_for("before")
-                time.sleep(LEARNED_SECONDS)
+                eventually("it knows the members",
+                           lambda: "listed the members" in pathlib.Path(watch.path).read_text())
                 first.kill()
                 cluster.wait_writable(second)
                 second.client.put(b"key", b"after")

@@ -12,6 +12,7 @@ import kvctl
 import report
 import timing
 from cluster import ROOT, Cluster, eventually, is_kvd
+from drill import kill_with_backup_process, wait_for_backup_processes
 from support.archive import Writers, folder_of, reaches, restore, schedule, shown
 
 CUTS = ("backup-written=crash@2", "backup-write=error:ENOSPC@3", "backup-write=crash@4",
@@ -42,7 +43,7 @@ class Archive(unittest.TestCase):
                 eventually("%s has archived it" % member.name, lambda m=member: reaches(
                     folder_of(folder, m), last.header.revision))
             for member in cluster.members:
-                member.kill()
+                kill_with_backup_process(member)
             for goal, history in (("--to-revision=%d" % wanted.header.revision, wanted),
                                   (None, last)):
                 with Cluster("archive-restored") as other:
@@ -112,9 +113,11 @@ class Archive(unittest.TestCase):
             self.assertTrue(member.page("/readyz").startswith("ok"))
             member.client.put(b"k", b"2")
             os.rename(own + ".away", own)
-            eventually("archiving resumes", lambda: reaches(folder, member.client.put(b"k", b"3")))
+            revision = member.client.put(b"k", b"3")
+            eventually("archiving resumes", lambda: reaches(folder, revision))
             eventually("recovery is reported", lambda: shown(member).startswith("[+]"))
             self.assertEqual(member.terminate(), 0)
+            wait_for_backup_processes(folder)
             shutil.rmtree(folder)
             os.mkdir(folder)
             cluster.start_and_wait()
@@ -155,8 +158,9 @@ class Archive(unittest.TestCase):
                 member.variables.clear()
                 cluster.start_and_wait()
                 eventually("all of it can be reached", lambda: reaches(folder, revision))
-                member.kill()
-                self.assertEqual(glob.glob(folder + "/*/*.part"), [])
+                # The next backup process removes them, and has its own while it writes.
+                eventually("unfinished files are gone", lambda: not glob.glob(folder + "/*/*.part"))
+                kill_with_backup_process(member)
                 for path in glob.glob(folder + "/*/*.db"):
                     kvctl.must([member], "snapshot", "status", path)
                 shutil.rmtree(member.data_dir)

@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import stat
+import time
 import unittest
 
 import report
@@ -198,6 +199,7 @@ class Places(unittest.TestCase):
 
     def test_a_flood_is_few_lines_among_those_of_the_log(self):
         member, caller = self.start("audit-flood", **{"--log-level": "error"})
+        began = time.monotonic()
         for i in range(1000):
             caller.ask("KV/Range", KEY)
             if i % 5 == 0:
@@ -205,7 +207,8 @@ class Places(unittest.TestCase):
         self.assertEqual(member.terminate(), 0)
         lines = [line for line in lines_of(member.log_text()) if line["code"] != "OK"]
         self.assertEqual(sum(line["count"] for line in lines), 1200)
-        self.assertLess(len(lines), 40)
+        minutes = (time.monotonic() - began) / 60
+        self.assertLess(len(lines), 40 + 32 * minutes)  # LIMIT_AUDIT_LINES
         self.assertNotIn("canary", member.log_text())
 
     def test_a_full_disk_costs_nobody_anything(self):

@@ -10,6 +10,7 @@ import unittest
 
 import kvctl
 from cluster import Cluster, Member, eventually
+from drill import wait_for_backup_processes
 from support import archive
 from support.volumes import main, may_mount
 
@@ -80,13 +81,23 @@ class BackupSpace(unittest.TestCase):
         eventually("the archive is current", lambda: archive.reaches(self.backups, revision), 60)
         eventually("the alert ends", lambda: self.member.metric("kvd_backup_failing") == 0, 60)
 
-    def check_restores(self) -> None:
-        copy = os.path.join(self.cluster.folder, "restored")
-        done = subprocess.run(
-            [kvctl.KVCTL, "snapshot", "restore", self.backups, "--data-dir", copy],
-            capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        shutil.rmtree(copy)
+    def stop(self) -> None:
+        """A restore needs files that are no longer being deleted or merged."""
+        self.assertEqual(self.member.terminate(), 0)
+        wait_for_backup_processes(self.backups)
+
+    def restore(self, *options: str) -> tuple[int, str, int]:
+        """Returns the exit code, stderr and the number of restored keys."""
+        with Cluster("backup-space-restored", size=1) as new:
+            done = archive.restore(new, new.members[0], self.backups, *options)
+            keys = [] if done.returncode else \
+                new.start_and_wait().members[0].client.range(b"key/", b"key0", timeout=60).kvs
+            self.assertTrue(all(one.value == VALUE for one in keys))
+            return done.returncode, done.stderr, len(keys)
+
+    def check_restores(self, keys: int) -> None:
+        code, errors, restored = self.restore()
+        self.assertEqual((code, restored), (0, keys), errors)
 
     def test_the_oldest_backups_give_way_and_the_newest_stays(self) -> None:
         member = self.start("oldest", 8, prune=True, interval="1s")
@@ -102,7 +113,7 @@ class BackupSpace(unittest.TestCase):
         self.await_alert()
         eventually("one backup is left", lambda: len(self.files(".db")) == 1, 60)
         self.assertGreaterEqual(self.files(".db")[0], newest)
-        self.check_restores()
+        self.check_restores(8)
         self.leave_free(200)
         self.await_backups(1)
         self.await_recovery()
@@ -114,11 +125,29 @@ class BackupSpace(unittest.TestCase):
         for first in range(12, 44, 8):
             eventually("space for growth", lambda: self.free_mib() > 96, 60)
             self.fill_database(first, first + 8)
-        self.await_alert()
         eventually("backups are deleted", lambda: self.count("backup-pruned"), 60)
         eventually("space for a rewrite", lambda: kvctl.run([member], "defrag").returncode == 0, 60)
+        self.await_alert()
         self.assertEqual(self.count("disk-full"), 0)
-        self.check_restores()
+
+        # The archive may have resumed after a cut, for a backup that then no longer fit.
+        self.stop()
+        reached = max(backup["leadsToRevision"] for backup in archive.listed(self.backups))
+        code, errors, keys = self.restore()
+        if code != 0:
+            self.assertEqual((code, "has a gap" in errors), (4, True), errors)
+            self.assertRegex(member.log_text(), "archive-pruned|archive-gap")
+            code, errors, keys = self.restore("--allow-gap")
+            self.assertIn("lost because of a gap", errors)
+        self.assertEqual(code, 0, errors)
+        self.assertGreaterEqual(keys, max(reached - 1, 12))  # each revision added one key
+
+        self.leave_free(400)
+        self.cluster.extra["--backup-interval"] = "1000h"
+        self.cluster.start_and_wait()
+        self.await_recovery()
+        self.stop()
+        self.check_restores(44)
 
     def test_a_long_archive_is_replaced_by_an_early_backup(self) -> None:
         member = self.start("archive", 1, prune=True)
@@ -145,10 +174,12 @@ class BackupSpace(unittest.TestCase):
         self.assertGreater(self.count("archive-pruned"), 0)
         self.assertEqual(self.files(".db"), first)
         self.assertFalse(archive.reaches(self.backups, revision))
-        self.check_restores()
+        code, errors, keys = self.restore()
+        self.assertEqual((code, keys in range(1, 6)), (0, True), errors)
         self.leave_free(200)
         self.await_recovery()
-        self.check_restores()
+        self.stop()
+        self.check_restores(6)
 
     def test_by_default_backups_stop_and_none_is_deleted(self) -> None:
         member = self.start("default", 1, prune=False, interval="1s")

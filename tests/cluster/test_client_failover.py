@@ -20,7 +20,6 @@ from relay import Relay, RelayedCluster, RelayedMember
 from secure import SecureCluster
 
 SECONDS = 30  # for a reaction that takes a few seconds on an idle machine
-DISCOVERY_SECONDS = 3
 ODD = "%s: the address now belongs to another cluster"
 
 
@@ -42,6 +41,10 @@ class Base(unittest.TestCase):
         """Runs until the newest client is closed."""
         return self.threads.submit(function, *arguments)
 
+    def await_discovery(self, client: libkvd.Client) -> None:
+        """The client reads the timelines before the member list."""
+        eventually("the client knows the members", lambda: client.traced("listed the members"))
+
     def await_queue(self, member: Member, name: bytes, length: int) -> None:
         eventually("%d are queued" % length,
                    lambda: member.client.prefix(name + b"/").count == length, pause=0.1)
@@ -55,7 +58,7 @@ class UselessMembers(Base):
         client = self.client(victim.endpoint)
         waiting = self.start(client.lock, "job", 600)
         self.await_queue(leader, b"job", 2)
-        time.sleep(DISCOVERY_SECONDS)
+        self.await_discovery(client)
 
         fault(victim)
         held.release()
@@ -260,7 +263,7 @@ class OtherClusters(Base):
         member, backup = cluster.members[0], os.path.join(cluster.folder, "backup")
         client = self.client(member.endpoint)
         client.put("key")
-        time.sleep(DISCOVERY_SECONDS)
+        self.await_discovery(client)
         kvctl.must([member], "snapshot", "save", backup)
 
         for n_restores, token in enumerate((cluster.token, "new"), 1):

@@ -79,7 +79,7 @@ class ClockJumps(LeaseTest):
         """What a member writes to its log shows its wall clock."""
         member = self.cluster.followers()[0]
         before = last_logged(member)
-        self.set_clock(member, 30 * 24 * HOUR)
+        self.set_clock(member, 32 * 24 * HOUR)
         self.cluster.leader().kill()
         eventually("the member logs another month",
                    lambda: last_logged(member)[:7] > before[:7])

@@ -141,7 +141,8 @@ class Defrag(unittest.TestCase):
             self.assertLess(os.path.getsize(backup), 6 * MIB)
             first_event(lagging, "snapshot-installed")
             cluster.wait_equal()
-            self.assertLess(database_bytes(lagging), 6 * MIB)
+            size = eventually("the replaced database is removed", lambda: database_bytes(lagging))
+            self.assertLess(size, 6 * MIB)
             self.assertEqual(events(lagging, "rewrite-started"), [])
 
 

@@ -97,7 +97,7 @@ class Failpoints(unittest.TestCase):
     def write_until_it_ends(member):
         for number in range(100):
             try:
-                member.client.put(b"key", b"%d" % number, timeout=1)
+                member.client.put(b"key", b"%d" % number, timeout=30)
             except Failed:
                 return
             time.sleep(0.02)

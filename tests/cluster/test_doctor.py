@@ -4,6 +4,7 @@
 import glob
 import http.server
 import json
+import re
 import subprocess
 import threading
 import time
@@ -20,6 +21,8 @@ from support.failpoints import Breakable
 
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 PROBE_SECONDS = 8
+# Findings that a busy test machine really causes.
+LOAD = {"stalls", "disk-slow", "writes-slow"}
 NOTE_BACKUP = 15  # proto/api/diagnosis.proto
 
 
@@ -45,8 +48,13 @@ class DoctorTest(unittest.TestCase):
         self.assertEqual(got, code, told)
 
     def eventually_finds(self, pattern, endpoints):
-        eventually(pattern, lambda: self.ask(endpoints)[0] == 1)
+        eventually(pattern, lambda: re.search(pattern, self.ask(endpoints)[1]))
         self.finds(1, pattern, endpoints)
+
+    def finds_no_fault(self, endpoints, *options):
+        code, told = self.ask(endpoints, *options, "-w", "json")
+        kinds = {finding["kind"] for finding in json.loads(told)["findings"]}
+        self.assertEqual((code, kinds - LOAD), (1 if kinds else 0, set()), told)
 
 
 class Doctor(DoctorTest):
@@ -59,7 +67,7 @@ class Doctor(DoctorTest):
     def test_endpoints_that_are_not_servers(self):
         cluster = self.start("ports", size=1).start_and_wait()
         member = cluster.members[0]
-        self.assertEqual(self.ask([member.endpoint])[0], 0)
+        self.finds_no_fault([member.endpoint])
         self.finds(2, "peer port.* Correct --endpoints",
                    ["127.0.0.1:%d" % member.peer_port])
         self.finds(2, "does not use TLS: use http://", ["https://" + member.endpoint])
@@ -77,7 +85,7 @@ class Doctor(DoctorTest):
             files = ("--cacert", cluster.pki + "/ca.crt", "--cert", cluster.pki + "/root.crt",
                      "--key", cluster.pki + "/root.key")
             url = "https://127.0.0.1:%d" % member.client_port
-            self.assertEqual(self.ask([url], *files)[0], 0)
+            self.finds_no_fault([url], *files)
             self.finds(2, "uses TLS: use https://", ["http://" + member.endpoint])
             self.finds(2, "unknown CA .* Check --cacert", [url])
             self.finds(2, "certificate .* expired at", [url], *files, **faked(4000 * 86400))
@@ -92,16 +100,17 @@ class Doctor(DoctorTest):
         endpoints = [cluster.members[0].endpoint]
         self.finds(2, "denied access: .*user name is empty", endpoints)
         self.finds(2, "denied access: .*authentication failed", endpoints, "--user", "root:x")
-        self.assertEqual(self.ask(endpoints, "--user", "root:secret")[0], 0)
+        self.finds_no_fault(endpoints, "--user", "root:secret")
 
     def test_members_that_are_missing(self):
         cluster = self.start("missing").start_and_wait()
         first, second, third = cluster.members
+        cluster.wait_ready(first)  # after this read, it knows the client URLs of all
         third.pause()
         self.finds(1, "m3 cannot be reached: .* does not respond: it is suspended",
                    [first.endpoint])
         third.resume()
-        self.eventually_finds("m3 (or its host was paused|was overloaded) once",
+        self.eventually_finds(r"m3 (or its host was paused|was overloaded) (once|\d+ times)",
                               [first.endpoint])
         second.kill()
         third.kill()
@@ -127,8 +136,10 @@ class Doctor(DoctorTest):
         endpoints = [cluster.members[0].endpoint]
         eventually("both have announced themselves",
                    lambda: "never joined" not in self.ask(endpoints)[1])
-        self.finds(0, "Warning: the cluster has two voters and tolerates no failure", endpoints)
-        self.assertNotIn("No problems found", self.ask(endpoints)[1])
+        self.finds_no_fault(endpoints)
+        told = self.ask(endpoints)[1]
+        self.assertIn("Warning: the cluster has two voters and tolerates no failure", told)
+        self.assertNotIn("No problems found", told)
 
     def test_two_clusters(self):
         one = self.start("one", size=1).start_and_wait().members[0]
@@ -148,8 +159,9 @@ class Doctor(DoctorTest):
     @unittest.skipUnless(FAKETIME, "needs the package libfaketime")
     def test_clocks(self):
         cluster = self.start("clocks")
-        cluster.members[1].variables = faked(300)
+        cluster.members[1].variables = faked(330)  # the measured offset is rounded down to minutes
         cluster.start_and_wait()
+        cluster.wait_ready(cluster.members[0])  # after this read, it knows the client URLs of all
         endpoints = [cluster.members[0].endpoint]
         self.finds(1, "the clock of m2 is 5 min ahead of the others. Synchronize the clock",
                    endpoints)
@@ -158,12 +170,10 @@ class Doctor(DoctorTest):
     def test_the_quota(self):
         cluster = self.start("quota", size=1, options={"--quota-backend-bytes": "3000000"})
         member = cluster.start_and_wait().members[0]
-        number = 0
-        while self.ask([member.endpoint])[0] == 0:
-            number += 1
+        self.finds_no_fault([member.endpoint])
+        for number in range(13):
             member.client.put(b"k%d" % number, b"x" * 200000)
-        self.finds(1, r"the database of m1 uses \d+% of its quota", [
-            member.endpoint])
+        self.eventually_finds(r"the database of m1 uses \d+% of its quota", [member.endpoint])
         with self.assertRaises(Exception):
             while True:
                 number += 1
@@ -200,26 +210,28 @@ class SlowDisk(DoctorTest):
         with Breakable("doctor-disk", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
             cluster.arm(member, "disk-sync=delay:900@1+")
-            eventually("a put was slow", lambda: self.put(member) > 0.8)
+            eventually("it is armed", lambda: "loaded the failpoints file" in member.log_text())
+            before = member.metric("kvd_slow_requests_total")  # a busy machine causes its own
+            self.assertGreater(self.put(member), 0.8)
             cluster.arm(member, "")
             line = eventually("it is logged", lambda: self.slow_line(member))
             self.assertEqual(line["method"], "etcdserverpb.KV/Put")
             self.assertEqual(line["about"], "key=slow")
             self.assertGreater(line["disk_ms"], 700)
             self.assertGreaterEqual(line["took_ms"], line["log_ms"])
-            self.assertIn("\nkvd_slow_requests_total 1\n", member.page("/metrics"))
+            self.assertEqual(member.metric("kvd_slow_requests_total"), before + 1)
             self.eventually_finds("m1's disk stalled .* in the last day", [member.endpoint])
 
     @staticmethod
     def put(member):
         began = time.monotonic()
-        member.client.put(b"slow", b"x")
+        member.client.put(b"slow", b"x", timeout=30)
         return time.monotonic() - began
 
     @staticmethod
     def slow_line(member):
         for line in member.log_text().splitlines():
-            if '"slow-request"' in line:
+            if '"slow-request"' in line and "key=ready" not in line:
                 return json.loads(line)
         return None
 

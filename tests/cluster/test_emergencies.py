@@ -161,8 +161,9 @@ class WithoutQuorum(unittest.TestCase):
 
             def save_as_nobody(*login):
                 return subprocess.run(
-                    ["./kvctl", "--endpoints", cluster.members[0].endpoint, *tls, *login,
-                     "snapshot", "save", "saved.db"], cwd=home, user=NOBODY, env=environment(),
+                    ["setpriv", "--reuid", str(NOBODY), "./kvctl", "--endpoints",
+                     cluster.members[0].endpoint, *tls, *login, "snapshot", "save", "saved.db"],
+                    cwd=home, env=environment(),
                     capture_output=True, text=True, timeout=60, check=False)
 
             self.assertEqual(save_as_nobody(*ROOT_LOGIN).returncode, 0)

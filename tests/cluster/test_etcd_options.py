@@ -118,8 +118,8 @@ class EtcdOptions(unittest.TestCase):
             self.assertEqual(check("--config-file", file.name), "")
 
     def test_other_values_are_accepted_or_rejected_with_advice(self):
-        with open(os.path.join(ROOT, "docs", "etcd-compatibility.md"), encoding="utf-8") as file:
-            page = file.read()
+        with open(os.path.join(ROOT, "docs", "server-options.md"), encoding="utf-8") as file:
+            page = file.read().split("\n### Unsupported etcd options\n")[1]
         for name, _, _, other in options():
             said = check("--%s=%s" % (name, other))
             self.assertNotIn("no such option", said)

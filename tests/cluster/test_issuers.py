@@ -149,13 +149,21 @@ class Issuers(unittest.TestCase):
     def test_a_program_outlives_its_tokens(self):
         """One stream keeps the lease alive; later calls send the token that the file has by
         then."""
-        self.show(provider.token(self.keys[1], ALICE, seconds=2))
+        def renewals():
+            return self.members[0].metric("etcd_debugging_lease_renewed_total")
+
+        expiry = int(time.time()) + 7
+        self.show(provider.token(self.keys[1], dict(ALICE, exp=expiry)))
         command = kvctl.command(self.members, "--token-file", self.shown, "lock", "/app/lock",
-                                "--ttl", "2", "--", "sleep", "5")
-        with subprocess.Popen(command, env=environment(), stderr=subprocess.PIPE) as holder:
-            time.sleep(1)
+                                "--ttl", "9", "--", "sh", "-c", "echo held; read line")
+        with subprocess.Popen(command, env=environment(), stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as holder:
+            self.assertEqual(holder.stdout.readline(), b"held\n")
             self.show(provider.token(self.keys[1], ALICE))
-            self.assertEqual((holder.wait(60), holder.stderr.read()), (0, b""))
+            eventually("the first token expires", lambda: time.time() > expiry)
+            before = renewals()
+            eventually("the lease is renewed", lambda: renewals() > before)
+            self.assertEqual((holder.communicate(b"\n", 60)[1], holder.returncode), (b"", 0))
 
     def test_http(self):
         request = urllib.request.Request(

@@ -27,6 +27,7 @@ SEED = int(os.environ.get("SEED", str(int(time.time()))))
 MODES = fenced.MODES if is_kvd() else ("etcd-txn",) * 4
 PROGRAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "fenced.py")
 PROGRESS_SECONDS = 30
+EXTRA_PAUSES = 20
 
 
 class FencedProcess:
@@ -128,6 +129,14 @@ class LockHandover(unittest.TestCase):
         time.sleep(self.random.uniform(0, fenced.TTL_SECONDS))
         holder.signal(signal.SIGCONT)
 
+    def provoke_a_stale_write(self):
+        """A holder that is paused during a call or after its last write attempts none."""
+        for _ in range(EXTRA_PAUSES):
+            if self.told("refused"):
+                return
+            self.pause_a_holder()
+            self.wait_progress()
+
     # ---- what must hold ----
 
     def check_history(self):
@@ -170,6 +179,7 @@ class LockHandover(unittest.TestCase):
                 self.wait_progress()
                 harms[number % len(harms)]()
             self.wait_progress(10)
+            self.provoke_a_stale_write()
             eventually("more holders wrote than there were events",
                        lambda: len({words[1] for words in self.told("ok")}) > EVENTS,
                        PROGRESS_SECONDS)

@@ -3,34 +3,20 @@
 
 import json
 import os
-import pathlib
-import re
-import shlex
 import shutil
 import subprocess
 import unittest
 from typing import Any
 
 import report
-from cluster import ROOT, eventually, is_kvd
+from cluster import eventually, is_kvd
+from drill import wait_for_backup_processes
 from secure import KVCTL, read
 from support.logins import WAIT, shorten
 from support.managed import ManagedCluster, ManagedMember, Result, User
+from support.process import Running
 
 READY = '"event":"ready"'
-
-
-def section(page: str, heading: str) -> str:
-    text = pathlib.Path(ROOT, "docs", page).read_text(encoding="utf-8")
-    return re.sub(r"\\\n +", "", text.split("## %s\n" % heading)[1].split("\n## ")[0])
-
-
-def erase(member: ManagedMember) -> None:
-    """Leaves the administrator's context, as the manual does."""
-    member.kill()
-    shutil.rmtree(member.data_dir)
-    shutil.rmtree(member.trust_dir)
-    os.remove(member.config_file)
 
 
 def advice(user: User, kind: str, *options: str) -> str:
@@ -60,42 +46,6 @@ class ManagedRemedies(unittest.TestCase):
         self.assertEqual(list(json.loads(read(member.contexts_file))["contexts"]), ["kvd"])
         member.kvctl("cert", "renew")
 
-    def test_restore_on_new_machines(self) -> None:
-        old = self.start(1)
-        user, lost = old.login("root"), old.members[0]
-        backups = os.path.join(old.folder, "kvd-restore.db")
-        user.kvctl("put", "key", "value")
-        user.kvctl("snapshot", "save", backups)
-        erase(lost)
-        new = ManagedCluster("managed-remedies-new", size=2)
-        self.addCleanup(new.__exit__, None, None, None)
-        m1, m2 = new.members
-        token = ""
-        text = section("backup.md", "Restore on new machines")
-        for line in re.findall(r"^m\d\$ ([^#\n]*)", text, re.MULTILINE):
-            for printed, local in (("/var/backups/kvd-restore", backups),
-                                   ("/var/lib/kvd", m1.data_dir), ("runuser -u kvd -- ", ""),
-                                   ("https://10.0.0.1:2380", m1.peer_url)):
-                line = line.replace(printed, local)
-            words = shlex.split(line)
-            if words[:2] == ["kvd", "init"]:
-                new.init()
-            if words[:2] in (["kvd", "init"], ["systemctl", "start"]):
-                starts = m1.log_text().count(READY) if os.path.exists(m1.log_path) else 0
-                new.start(m1)
-                eventually("it is ready", lambda n=starts: m1.log_text().count(READY) > n)
-            elif words[:2] == ["systemctl", "stop"]:
-                self.assertEqual(m1.terminate(), 0)
-            elif words[:2] == ["kvd", "join"]:
-                self.join(new, m2, token)
-            elif words[0] == "kvctl":
-                token = m1.kvctl(*words[1:]).stdout.strip()
-            elif words[0] != "chown":
-                subprocess.run(words, check=True)
-        self.assertEqual(m2.kvctl("get", "key").stdout, "key\nvalue\n")
-        user.kvctl("login", new.invite("--user", "root"), "--force")
-        self.assertEqual(user.kvctl("get", "key").stdout, "key\nvalue\n")
-
     def test_quorum_loss(self) -> None:
         cluster = self.start(2)
         m1, m2 = cluster.members
@@ -119,20 +69,15 @@ class ManagedRemedies(unittest.TestCase):
         steps = m1.kvctl(*survivors, "--context", "kvd").stdout
         self.assertNotIn("member add", steps)
         self.assertRegex(steps, "(?s)trust directories.*kvd.yaml.*kvd join.*rotate-ca")
-        (save,) = re.findall(r"`kvctl (snapshot save .*)`",
-                             section("membership.md", "Recover from quorum loss"))
-        m1.kvctl(*save.replace("/var/backups", cluster.folder)
-                 .replace("https://10.0.0.1:2379", m1.client_url).split())
+        self.assertIn("kvd init --from-survivor", steps)
+        m1.kvctl("snapshot", "save", os.path.join(cluster.folder, "survivor.db"),
+                 "--context", "kvd", "--endpoints", m1.client_url)
         self.assertEqual(m1.terminate(), 0)
         subprocess.run([m1.server, "--config-file", m1.config_file, "--force-new-cluster"],
                        env=m1.environment, capture_output=True, check=True)
         cluster.start(m1)
         cluster.wait_ready(m1)
-        token = cluster.invite()
-        self.fails(cluster.enroll(m2, token, check=False),
-                   "empty that directory and %s, delete %s" % (m2.data_dir, m2.config_file))
-        erase(m2)
-        self.join(cluster, m2, token)
+        self.join(cluster, m2, cluster.invite())
         m1.kvctl("cert", "rotate-ca", *WAIT)
 
     def test_a_rotation_skips_a_member_and_a_user(self) -> None:
@@ -169,8 +114,8 @@ class ManagedRemedies(unittest.TestCase):
         user.kvctl("login", admin.kvctl("invite", "--user", "root").stdout.strip())
         user.kvctl("put", "a", "b")
 
-        eventually("the member's remedy", lambda: "delete its kvd.yaml" in skipped.log_text())
-        erase(skipped)
+        eventually("the member's remedy", lambda: "kvd join on its" in skipped.log_text())
+        skipped.kill()
         self.join(cluster, skipped, admin.kvctl("invite", "--replace", skipped.name).stdout.strip())
 
     def test_a_member_with_certificate_files_but_no_trust_directory(self) -> None:
@@ -202,6 +147,43 @@ class ManagedRemedies(unittest.TestCase):
             ", unstarted")[0].split()[-1])
         self.assertIn("kvctl context use kvd-2", cluster.enroll(member, token).stdout)
         self.assertEqual(read(member.credentials()["key"]), key)
+
+    def test_a_host_that_cannot_reconnect_says_why_once(self) -> None:
+        cluster = self.start(1)
+        m1, absent = cluster.members[0], cluster.new_member()
+        backup = os.path.join(cluster.folder, "backup.db")
+        m1.kvctl("put", "/app/a", "1")
+        m1.kvctl("snapshot", "save", backup)
+        user = cluster.login("root")  # the backup lacks its key
+        host = self.enterContext(Running(
+            [KVCTL, "reload", "--context", "root", "--endpoints",
+             m1.client_url + "," + absent.client_url, "--debug", "--prefix", "/app", "--into",
+             os.path.join(user.dir, "conf"), "--", "sh", "-c", "echo up; exec sleep 900"],
+            user.environment))
+        host.wait_line("up")
+
+        def count(start: str, text: str) -> int:
+            return sum(line.startswith(start) and text in line for line in host.errors)
+
+        m1.kill()
+        wait_for_backup_processes(m1.backup_dir)
+        m1.set_up("init", "--from", backup)
+        cluster.start(m1)
+        eventually("the reason", lambda: count("Cannot reconnect", "kvctl login"))
+        tries = count("debug", "not listed")
+        eventually("more attempts", lambda: count("debug", "not listed") > tries + 2)
+        self.assertEqual(count("Cannot reconnect", ""), 1)
+
+        connections = count("debug", ": connected")
+        cluster.wait_voter(m1)
+        user.kvctl("login", cluster.invite("--user", "root"))
+        eventually("it is back", lambda: count("debug", ": connected") > connections)
+        m1.kill()
+        wait_for_backup_processes(m1.backup_dir)
+        shutil.rmtree(m1.dir)
+        m1.set_up("init", "--from", backup)
+        cluster.start(m1)
+        eventually("the reason", lambda: count("Cannot reconnect", "CA has been replaced"))
 
     def test_refusals_and_secrets(self) -> None:
         cluster = self.start(1)

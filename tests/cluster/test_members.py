@@ -51,7 +51,7 @@ class Members(unittest.TestCase):
             self.assertEqual(len(rows([first])), 5)
             began = time.monotonic()
             time.sleep(BASELINE_SECONDS)
-            calm = writers.longest(since=began)
+            calm = eventually("a write completes", lambda: writers.longest(since=began))
             kvctl.must(cluster.members, "move-leader", "m3")
             leaving = Writers(cluster.members[1:4] + [first], LEAVING, first=WRITERS)
             while len(cluster.running()) > 1:

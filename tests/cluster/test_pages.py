@@ -119,8 +119,10 @@ class Pages(unittest.TestCase):
     def test_pages_for_a_client_that_has_left_are_not_made(self):
         with Cluster("pages-left", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
+            member.pause()  # until the client has left
             with socket.create_connection(("127.0.0.1", member.client_port), 5) as client:
                 client.sendall(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n" * 1000)
+            member.resume()
             time.sleep(0.5)
             samples = dict(line.rsplit(" ", 1) for line in member.page("/metrics").splitlines()
                            if not line.startswith("#"))

@@ -159,7 +159,8 @@ class Pauses(unittest.TestCase):
         keeper = api.stream("etcdserverpb.Lease/LeaseKeepAlive", wanted)
         held = api.call("v3lockpb.Lock/Lock", name=b"lock", lease=lease)
         waiter = api.begin("v3lockpb.Lock/Lock", name=b"lock", lease=other)
-        time.sleep(1)
+        eventually("the waiter is queued", lambda: api.call(
+            "etcdserverpb.KV/Range", key=b"lock/", range_end=b"lock0").count == 2)
 
         member.pause()
         asked = []

@@ -156,11 +156,21 @@ class QuorumLoss(unittest.TestCase):
             self.assertEqual(identity.read_bytes(), before)
 
     def test_a_power_cut_never_leaves_a_leader_without_the_advance(self):
+        self.cut_power_while_forcing(has_member_list=True)
+
+    def test_a_power_cut_leaves_a_survivor_without_a_member_list_usable(self):
+        self.cut_power_while_forcing(has_member_list=False)
+
+    def cut_power_while_forcing(self, has_member_list):
         with Breakable("lost-power") as cluster:
             member = cluster.start_and_wait().members[0]
             cluster.wait_writable(member)
+            member_list = pathlib.Path(member.data_dir, "MEMBERS")
+            eventually("the member list is saved", member_list.exists)
             for each in cluster.members:
                 each.kill()
+            if not has_member_list:
+                member_list.unlink()
             cluster.arm(member, "log-written=crash@1")
             cluster.extra["--force-new-cluster"] = None
             cluster.start(member)

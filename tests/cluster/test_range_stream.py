@@ -9,7 +9,7 @@ import grpc
 
 import report
 from api import Api, Failed
-from client import op_put
+from client import CHANNEL_OPTIONS, op_put
 from cluster import Cluster, is_kvd
 
 STREAM = "etcdserverpb.KV/RangeStream"
@@ -22,6 +22,13 @@ def fill(client):
     for first in range(0, KEYS, 100):
         client.txn(success=[op_put(b"k%05d" % number, VALUE)
                             for number in range(first, first + 100)])
+
+
+def fix_window(api):
+    """Otherwise gRPC's window grows, and the member can finish while the test does not read."""
+    api.close()
+    api.channel = grpc.insecure_channel(
+        api.endpoint, options=CHANNEL_OPTIONS + (("grpc.http2.bdp_probe", 0),))
 
 
 @unittest.skipUnless(is_kvd(), "Debian's etcd does not have it")
@@ -44,6 +51,13 @@ class RangeStream(unittest.TestCase):
         stream = self.api.stream(STREAM, eager=False, **fields)
         return (reply.range_response for reply in stream.replies())
 
+    def paced_parts(self, **fields):
+        """The member stays in the middle of the range while the test does not read."""
+        api = self.enterContext(Api(self.member.endpoint))
+        fix_window(api)
+        return (reply.range_response
+                for reply in api.stream(STREAM, eager=False, **fields).replies())
+
     def same_as_range(self, **fields):
         """Returns the parts. Only the last one has the fields that describe the whole range."""
         expected = self.api.call("etcdserverpb.KV/Range", **fields)
@@ -59,7 +73,9 @@ class RangeStream(unittest.TestCase):
         return found
 
     def test_parts_add_up_to_the_range_response(self):
-        self.assertEqual(len(self.same_as_range(**ALL)[0].kvs), 10)
+        parts = self.same_as_range(**ALL)
+        self.assertEqual(len(parts[0].kvs), 10)
+        self.assertLess(max(part.ByteSize() for part in parts), (1 << 20) + 2 * len(VALUE))
         self.same_as_range(keys_only=True, serializable=True, **ALL)
         self.same_as_range(sort_order=1, **ALL)
         for key, value in ((b"s1", b"2"), (b"s2", b"1"), (b"s3", b"3")):
@@ -95,12 +111,28 @@ class RangeStream(unittest.TestCase):
                 self.assertEqual([len(part.kvs) for part in found], expected)
 
     def test_a_limit_ends_the_stream_where_parts_are_cut_by_their_size(self):
-        for limit in (150, 254, 255, 256, 310, 311, 500):
+        for limit in (89, 90, 91, 194, 195, 196, 500, 729, 730, 731):
             self.assertTrue(self.same_as_range(limit=limit, **ALL)[-1].more)
+
+    def test_chunks_of_small_uncached_values_stay_within_1_mib(self):
+        """The member reads such values in longer windows."""
+        with Cluster("range-stream-small", size=1,
+                     options={"--read-cache-bytes": "1MiB"}) as cluster:
+            member = cluster.start_and_wait().members[0]
+            keys = [b"k%05d" % number for number in range(12000)]
+            for first in range(0, len(keys), 100):
+                member.client.txn(success=[op_put(key, key * 100)
+                                           for key in keys[first:first + 100]])
+            with Api(member.endpoint) as api:
+                parts = [reply.range_response
+                         for reply in api.stream(STREAM, eager=False, **ALL).replies()]
+        self.assertEqual([(pair.key, pair.value) for part in parts for pair in part.kvs],
+                         [(key, key * 100) for key in keys])
+        self.assertLess(max(part.ByteSize() for part in parts), (1 << 20) + 1000)
 
     def test_it_reads_at_one_revision_for_a_slow_client(self):
         before = self.member.resident_kib()
-        parts = self.parts(**ALL)
+        parts = self.paced_parts(**ALL)
         pairs = list(next(parts).kvs)
         changed = self.member.client.put(b"k%05d" % (KEYS - 1), b"changed")
         self.member.client.put(b"k99999", b"new")
@@ -115,7 +147,7 @@ class RangeStream(unittest.TestCase):
 
     def test_a_compaction_midway_does_not_disturb_a_read_of_the_current_state(self):
         last = b"k%05d" % (KEYS - 1)
-        parts = self.parts(**ALL)
+        parts = self.paced_parts(**ALL)
         pairs = list(next(parts).kvs)
         self.member.client.compact(self.member.client.put(last, b"newer"))
         self.member.client.put(last, VALUE)
@@ -125,7 +157,7 @@ class RangeStream(unittest.TestCase):
         self.assertLess(pairs[-1].mod_revision, self.member.client.get(last).mod_revision - 1)
 
     def test_a_compaction_midway_ends_a_read_of_a_named_revision(self):
-        parts = self.parts(revision=self.member.client.status().header.revision, **ALL)
+        parts = self.paced_parts(revision=self.member.client.status().header.revision, **ALL)
         next(parts)
         revision = self.member.client.put(b"other", b"")
         self.member.client.compact(revision)
@@ -160,12 +192,18 @@ class RangeStream(unittest.TestCase):
                 root, alice = ((("token", api.call(
                     auth + "Authenticate", name=user, password="p").token),)
                     for user in ("root", "alice"))
-                parts = api.stream(STREAM, eager=False, metadata=alice, **ALL).replies()
-                self.assertEqual(len(next(parts).range_response.kvs), 10)
-                api.call(auth + "UserRevokeRole", metadata=root, name="alice", role="reader")
-                with self.assertRaises(Failed) as caught:
-                    list(parts)
-                self.assertEqual(caught.exception.code, grpc.StatusCode.PERMISSION_DENIED)
+                fix_window(api)
+                # The member lists 10, 80 and 640 keys, and then the last 1,820 at once.
+                for wanted in (10, 731):
+                    parts = api.stream(STREAM, eager=False, metadata=alice, key=b"k",
+                                       range_end=b"k02550").replies()
+                    while wanted > 0:
+                        wanted -= len(next(parts).range_response.kvs)
+                    api.call(auth + "UserRevokeRole", metadata=root, name="alice", role="reader")
+                    with self.assertRaises(Failed) as caught:
+                        list(parts)
+                    self.assertEqual(caught.exception.code, grpc.StatusCode.PERMISSION_DENIED)
+                    api.call(auth + "UserGrantRole", metadata=root, user="alice", role="reader")
 
 
 if __name__ == "__main__":

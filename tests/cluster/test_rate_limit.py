@@ -12,7 +12,7 @@ from api import Api
 from client import Refused
 from cluster import Cluster, is_kvd
 
-LIMIT = 50
+LIMIT = 20  # sequential puts must exceed it, even on a slow disk
 PUTS = 400
 
 

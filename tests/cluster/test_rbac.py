@@ -7,7 +7,7 @@ import time
 import unittest
 
 import report
-from cluster import WORK, Cluster, is_kvd
+from cluster import WORK, Cluster, eventually, is_kvd
 from support.caller import Caller
 from wire import find, message
 
@@ -16,7 +16,7 @@ KEY, PREFIX, END = b"/a/k", b"/a/", b"/a0"
 CALLERS = ("no", "bad", "old", "chg", "nil", "rk", "wk", "rp", "wp", "rr", "root")
 ROLES = {"rk": (0, KEY, b""), "wk": (1, KEY, b""), "rp": (0, PREFIX, END), "wp": (1, PREFIX, END),
          "rr": (2, b"/a/a", b"/a/z")}
-TTL_SECONDS = 3
+SHORT_SECONDS, LONG_SECONDS = 1, 3600  # lifetimes of tokens
 REFUSALS = {"user name is empty": "E", "invalid auth token": "T", "permission denied": "D",
             "Enroll needs a connection": "C"}
 
@@ -96,6 +96,7 @@ def requests(lease, name, role):
         "kvd.v1.History/ListTimelines": b"",
         "kvd.v1.History/NewRequestID": b"",
         "kvd.v1.History/AdvanceRevision": b"",
+        "kvd.v1.History/Replay": message((1, PREFIX), (3, 1)),
         "kvd.v1.Sharing/SetQuota": message((1, PREFIX)),
         "kvd.v1.Sharing/DeleteQuota": message((1, PREFIX)),
         "kvd.v1.Sharing/ListQuotas": b"",
@@ -136,17 +137,17 @@ class Rbac(unittest.TestCase):
     signed = False
 
     @classmethod
-    def token_options(cls):
-        return {"--auth-token-ttl": str(TTL_SECONDS)}
+    def token_options(cls, seconds):
+        return {"--auth-token-ttl": str(seconds)}
 
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("rbac-signed" if cls.signed else "rbac", size=1,
-                              options=dict(cls.token_options(), **{"--bcrypt-cost": "4"}))
+                              options={"--bcrypt-cost": "4", **cls.token_options(SHORT_SECONDS)})
         cls.addClassCleanup(cls.cluster.close)
         cls.cluster.start_and_wait()
         cls.caller = Caller(cls.cluster.members[0].endpoint)
-        cls.addClassCleanup(cls.caller.close)
+        cls.addClassCleanup(lambda: cls.caller.close())
         cls.prepare()
 
     @classmethod
@@ -167,12 +168,30 @@ class Rbac(unittest.TestCase):
             cls.must("Auth/RoleGrantPermission", message((1, role), (2, permission)))
             cls.must("Auth/UserGrantRole", message((1, role), (2, role)))
         cls.must("Auth/AuthEnable", b"")
-        old, changed = cls.caller.token("exp"), cls.caller.token("chg")
-        root = cls.caller.token("root")
+        cls.tokens = {"no": None, "bad": "abcdefghijklmnop.1", "old": cls.expired_token()}
+        cls.restart_with_long_tokens()
+        cls.tokens["chg"], root = cls.caller.token("chg"), cls.caller.token("root")
         cls.must("Auth/UserChangePassword", message((1, "chg"), (2, "new")), root)
-        time.sleep(TTL_SECONDS + 0.5)
-        cls.tokens = {"no": None, "bad": "abcdefghijklmnop.1", "old": old, "chg": changed}
-        cls.used = {}
+        cls.tokens.update({name: cls.caller.token(name) for name in CALLERS[4:]})
+
+    @classmethod
+    def expired_token(cls):
+        token = cls.caller.token("exp")
+        time.sleep(SHORT_SECONDS + 0.5)
+        _, why = cls.caller.ask("KV/Range", message((1, KEY)), token)
+        assert "invalid auth token" in why, why
+        return token
+
+    @classmethod
+    def restart_with_long_tokens(cls):
+        """No other token may expire while the table is checked, however slow the machine is."""
+        member = cls.cluster.members[0]
+        cls.caller.close()
+        assert member.terminate() == 0
+        cls.cluster.extra.update(cls.token_options(LONG_SECONDS))
+        cls.cluster.start()
+        eventually("it is ready", lambda: member.page("/readyz").startswith("ok"))
+        cls.caller = Caller(member.endpoint)
 
     def lease_with_key(self):
         """A new lease that the key hangs on, and that nothing else hangs on."""
@@ -204,42 +223,31 @@ class Rbac(unittest.TestCase):
         """What it shows, by its letter and in full."""
         lease = 0
         if "ease" in row or ".Lock/" in row:
-            lease = self.as_user("root", self.lease_with_key)
+            lease = self.lease_with_key()
         role = caller if caller in ROLES else "rk"
         request = requests(lease, caller, role).get(row, b"")
-
-        def ask():
-            reply, text = self.caller.ask(method, request, self.tokens[caller])
-            return verdict(method, reply, text), text or reply
-
-        found = self.as_user(caller, ask)
+        reply, text = self.caller.ask(method, request, self.tokens[caller])
         if lease:  # what this cell may have left goes with it
             self.caller.ask("Lease/LeaseRevoke", message((1, lease)), self.tokens["root"])
-        return found
-
-    def as_user(self, name, act):
-        """Tokens of users that are not used for seconds expire, also where nobody meant it; signed
-        ones do in any case."""
-        if name in CALLERS[4:] and time.monotonic() > self.used.get(name, 0) + TTL_SECONDS / 2:
-            self.tokens[name] = self.caller.token(name)
-            self.used[name] = time.monotonic()
-        if not self.signed:
-            self.used[name] = time.monotonic()
-        return act()
+        return verdict(method, reply, text), text or reply
 
 
 class Signed(Rbac):
     """The same table with tokens that any member can check."""
     signed = True
+    key = os.path.join(WORK, "rbac.key")
 
     @classmethod
-    def token_options(cls):
-        key = os.path.join(WORK, "rbac.key")
+    def setUpClass(cls):
         os.makedirs(WORK, exist_ok=True)
-        with open(key, "wb") as file:
+        with open(cls.key, "wb") as file:
             file.write(os.urandom(48))
-        cls.addClassCleanup(os.unlink, key)
-        return {"--auth-token": "jwt,sign-method=HS256,priv-key=%s,ttl=%ds" % (key, TTL_SECONDS)}
+        cls.addClassCleanup(os.unlink, cls.key)
+        super().setUpClass()
+
+    @classmethod
+    def token_options(cls, seconds):
+        return {"--auth-token": "jwt,sign-method=HS256,priv-key=%s,ttl=%ds" % (cls.key, seconds)}
 
 
 @unittest.skipUnless(is_kvd(), "the table has kvd's services, too")

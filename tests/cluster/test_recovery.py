@@ -91,6 +91,9 @@ class Recovery(unittest.TestCase):
             archive(cluster, folder, b"first")
             cluster.members[2].terminate()
             archive(cluster, folder, b"second")
+            # A clean stop transfers leadership, and only one member might archive that entry.
+            for member in cluster.running():
+                member.kill()
             stop(cluster)
             one, two, stale = (folder_of(folder, member) for member in cluster.members)
             # A member archives the log from its first backup on, and the members do not make

@@ -22,12 +22,13 @@ TTL_SECONDS = 1
 LIMIT_SECONDS = 30  # seconds: the machine may be busy
 
 
-@unittest.skipUnless(is_kvd(), "etcd does not cancel them")
-class Revocation(unittest.TestCase):
+class Case(unittest.TestCase):
+    token_seconds = 3600
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("rights", size=3, options={
-            "--bcrypt-cost": "4", "--auth-token-ttl": str(TTL_SECONDS)})
+        cls.cluster = Cluster("rights-" + cls.__name__.lower(), size=3, options={
+            "--bcrypt-cost": "4", "--auth-token-ttl": str(cls.token_seconds)})
         cls.addClassCleanup(cls.cluster.close)
         cls.cluster.start_and_wait()
         cls.leader = Api(cls.cluster.leader().endpoint)
@@ -65,6 +66,9 @@ class Revocation(unittest.TestCase):
         self.assertGreater(stream.read(LIMIT_SECONDS).TTL, 0)
         return stream
 
+
+@unittest.skipUnless(is_kvd(), "etcd does not cancel them")
+class Revocation(Case):
     def assert_ended(self, stream):
         ended = stream.wait_end(LIMIT_SECONDS)
         self.assertEqual(ended.code, grpc.StatusCode.UNAUTHENTICATED)
@@ -124,10 +128,11 @@ class Revocation(unittest.TestCase):
         login = ("--user", "app", "--password-file", path)
         watchers = self.watchers()
         watch = self.begin(*login, "watch", "w")
+        eventually("it watches", lambda: self.watchers() > watchers)
+        # Started second, because a lock has a watcher too.
         lock = self.begin(*login, "lock", "deploy")
         key = lock.stdout.readline()
         self.assertTrue(key.startswith("deploy/"), key)
-        eventually("it watches", lambda: self.watchers() > watchers)
         lease, = self.holders(b"deploy")
         self.as_root(AUTH + "UserChangePassword", name="app", password="new")
         time.sleep(0.3)
@@ -198,10 +203,16 @@ class Revocation(unittest.TestCase):
         self.assertEqual(asked.returncode, 0, asked.stderr)
         self.assertEqual(self.as_root("etcdserverpb.KV/Range", key=b"chief").count, 0)
 
+
+@unittest.skipUnless(is_kvd(), "etcd does not cancel them")
+class Expiry(Case):
+    token_seconds = TTL_SECONDS
+
     def test_token_expiry_cancels_nothing(self):
         self.add("eve")
         token = self.log_in(self.leader, "eve", "old")
         lease = self.leader.call("etcdserverpb.Lease/LeaseGrant", token, TTL=60).ID
+        token = self.log_in(self.leader, "eve", "old")  # a slow write can outlast a token
         watch = self.watch(self.leader, b"k", token)
         keeper = self.keep_alive(self.leader, lease, token)
         time.sleep(TTL_SECONDS + 0.5)

@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """The operating procedures of the manual, run as written in the setup of external-ca.md, with
-10,000 keys. See runbook.py for how to add one."""
+10,000 keys. See runbook.py for how to add one. The table of disasters runs on a cluster from
+kvd init; see support/managed_runbook.py."""
 
 import glob
 import gzip
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -14,10 +16,12 @@ import unittest
 
 import report
 import runbook
-from client import prefix_end
 from cluster import eventually, is_kvd
 from drill import wait_for_backup_processes
 from runbook import KEYS, covers
+from support.managed import SECONDS, User
+from support.managed_runbook import ManagedSite, console_commands
+from support.member_each import MemberEach
 
 # Every section of these pages that has commands needs a test.
 PAGES = ("membership.md", "backup.md")
@@ -196,7 +200,7 @@ class Membership(unittest.TestCase):
         steps.execute(steps.pop("scp").replace("10.0.0.3", "10.0.0." + ahead.name[1:]))
         self.assertIn("create    /app/later\nwould recover 1 of", steps.run("kvctl recover"))
 
-    @covers("membership.md", "Recover from quorum loss")
+    @covers("membership.md", "Quorum loss with an external CA")
     def test_quorum_loss(self, site, steps):
         survivor, m2, m3 = site.members
         site.check(*site.members)
@@ -210,11 +214,14 @@ class Membership(unittest.TestCase):
             refused = site.shell("KVCTL_COMMAND_TIMEOUT=5s kvctl snapshot save remote.db")
             self.assertNotEqual(refused.returncode, 0)
             self.assertIn("on the surviving member's machine", refused.stderr)
-        steps.run("scp")
-        steps.run("kvctl snapshot save", on=survivor)
+        site.scp("scp certs/root.crt certs/root.key root@10.0.0.1:/run")
+        site.must(site.localize(
+            "kvctl snapshot save /var/backups/survivor.db --endpoints https://10.0.0.1:2379 "
+            "--cacert /etc/kvd/ca.crt --cert /run/root.crt --key /run/root.key", survivor),
+            survivor)
         self.assertIn(str(KEYS + 1), site.kvctl(
             "snapshot", "status", survivor.root + "/var/backups/survivor.db", on=survivor))
-        for step in ("rm", "systemctl stop", "cp", "runuser", "systemctl start"):
+        for step in ("systemctl stop", "cp", "runuser", "systemctl start"):
             steps.run(step, on=survivor)
         site.check(survivor)
         steps.run_for_each("systemctl stop", (m2, m3))
@@ -326,7 +333,7 @@ class Backups(unittest.TestCase):
                          runbook.WORKSTATION_USER)
             return other.kvctl("recover", "/app/", "--from", "restored")
 
-    @covers("backup.md", "Disaster recovery: restore a cluster")
+    @covers("backup.md", "Restore with an external CA")
     def test_restore_a_cluster(self, site, steps):
         site.keys[b"/app/last"] = b"archived"
         revision = site.client().put(b"/app/last", b"archived")
@@ -384,44 +391,6 @@ class Backups(unittest.TestCase):
             self.assertGreater(standby.client().put(b"/later", b""), issued + 10 ** 11)
             standby.check(*standby.members)
 
-    @covers("backup.md", "Recover deleted keys or a deleted prefix")
-    def test_recover_a_prefix(self, site, steps):
-        client, backups = site.client(), site.members[0].backup_dir
-        site.kvctl("snapshot", "save", site.path("backup/kvd.db"))
-        wait_archived(site, client.put(b"/other", b"x"), backups)
-        revision = client.put(b"/other", b"y")
-        site.replacements["8212"] = str(revision)
-
-        def delete(compact):
-            client.delete(b"/app/", prefix_end(b"/app/"))
-            if compact:
-                client.compact(client.status().header.revision)
-
-        delete(compact=False)
-        self.assertRegex(steps.run("kvctl log"), r"^%d .* root.* DELETE" % (revision + 1))
-        self.assertEqual(steps.run("kvctl recover").count("create    /app/"), KEYS)
-        self.assertEqual(client.prefix(b"/app/").count, 0)
-        steps.run("kvctl recover")
-        site.check(*site.members)
-
-        delete(compact=True)
-        steps.run("kvctl recover /app/ --from")
-        site.check(*site.members)
-
-        delete(compact=True)
-        wait_archived(site, client.put(b"/other", b"z"), backups)
-        site.members[0].terminate()  # so that no file changes during the copy
-        wait_for_backup_processes(backups)
-        steps.run("scp")
-        site.start(site.members[0])
-        steps.run("kvctl snapshot restore")
-        self.assertIn("as of revision %d\n" % revision, steps.run("kvctl recover /app/ --from"))
-        self.assertIn("as of revision %d\n" % revision, site.kvctl(
-            "recover", "/app/", "--from", site.path("var/tmp/recovery"), "--rev", str(revision)))
-        steps.run("rm")
-        site.check(*site.members)
-        self.assertEqual(os.listdir(site.path("var/tmp")), [])
-
 
 @unittest.skipUnless(is_kvd(), "the manual is kvd's")
 class Authentication(unittest.TestCase):
@@ -442,5 +411,124 @@ class Authentication(unittest.TestCase):
         self.assertIn("root", site.kvctl("--user", "root:new password", "user", "list"))
 
 
+@unittest.skipUnless(is_kvd(), "the manual is kvd's")
+class Disasters(unittest.TestCase):
+    """The rows of the table in backup.md."""
+
+    def test_bad_writes_and_a_mass_delete(self):
+        with ManagedSite("bad-writes") as site:
+            m1 = site.members[0]
+            site.replacements["/app/"] = "/site/"  # with the lock and the host's releases
+            m1.client.put(b"/site/deleted", b"good")
+            site.wait_archived(m1.client.put(b"/site/changed", b"good"))
+            target = int(time.time()) + 1
+            eventually("the target has passed", lambda: time.time() > target + 1)
+            site.replacements["2026-12-18 14:05"] = time.strftime("%F %T", time.localtime(target))
+            site.host.wait_line(site.publish(), SECONDS)
+            m1.client.delete(b"/site/deleted")
+            m1.client.put(b"/site/changed", b"bad")
+            revision = m1.client.put(b"/site/newer", b"bad")
+            site.wait_archived(revision)
+            m1.client.compact(revision)
+            self.assertEqual(site.app.kvctl("recover", "/site/", "--exact", "--rev",
+                                            str(revision - 1), check=False).returncode, 6)
+
+            plain, dry_run, exact = site.follow("backup.md",
+                                                "Recover deleted keys or a deleted prefix")
+            self.assertIn("recovered 1 of", plain.stdout)
+            self.assertIn("delete    /site/newer\n", dry_run.stdout)
+            self.assertIn("1 skipped: lock", exact.stdout)
+            for key in (b"/site/changed", b"/site/deleted"):
+                self.assertEqual(m1.client.get(key).value, b"good")
+            self.assertIsNone(m1.client.get(b"/site/newer"))
+            eventually("the host has the earlier release", lambda: pathlib.Path(
+                site.app.dir, "conf", "file").read_text(encoding="ascii") == "release 1\n", SECONDS)
+            site.check(*site.members)
+
+    def test_a_dead_host(self):
+        with ManagedSite("dead-host") as site:
+            m1, m2, m3 = site.members
+            m3.kill()
+            site.new_member()
+            self.assertIn("would invite the successor",
+                          m1.kvctl("invite", "--replace", "m3", "--dry-run").stdout)
+            self.assertNotIn("unused", m1.kvctl("invite", "--list").stdout)
+            site.follow("membership.md", "Replace a member")
+            site.check(m1, m2, site.members[3])
+
+    def test_quorum_lost(self):
+        with ManagedSite("quorum-lost") as site:
+            m1, m2, m3 = site.members
+            revision = m1.client.put(b"/last", b"acknowledged")
+            m2.kill()
+            m3.kill()
+            output = site.follow("membership.md", "Recover from quorum loss")[0].stdout
+            self.assertGreaterEqual(int(re.search(r"has revision (\d+) of ", output)[1]), revision)
+            self.assertRegex(output, r"Dropped members: m[23], m[23]\.")
+            site.check(m1, m2, m3, advanced=True)
+            self.assertEqual(m3.client.get(b"/last").value, b"acknowledged")
+
+    def test_everything_lost(self):
+        """The members have restarted on empty disks, and wait for each other."""
+        with ManagedSite("everything-lost") as site:
+            site.wait_archived(site.members[0].client.put(b"/last", b"archived"))
+            for member in site.members:
+                member.kill()
+            for member in site.members:
+                wait_for_backup_processes(member.backup_dir)
+                shutil.rmtree(member.data_dir)
+            starts = [len(member.log_text()) for member in site.members]
+            site.start()
+            eventually("they wait", lambda: all("join-waits" in member.log_text()[start:]
+                                                for member, start in zip(site.members, starts)))
+            site.follow("backup.md", "Restore a cluster")
+            site.check(*site.members, advanced=True)
+            self.assertEqual(site.members[2].client.get(b"/last").value, b"archived")
+
+    def test_an_old_majority_resumes(self):
+        with ManagedSite("resumed") as site:
+            m1, m2, m3 = site.members
+            m2.kill()
+            m3.kill()
+            self.assertEqual(site.type("m1", "kvd init --from-survivor").returncode, 0)
+            site.start(m2, m3)
+            site.wait_ready(m2, m3)
+            for user in (m1, site.app):
+                output = user.kvctl("doctor", check=False).stdout
+                self.assertRegex(output, r"m2 .* old cluster .* with a quorum.*\nm3 .* old cluster")
+                self.assertEqual(re.findall(r"Recovered at .* from a (\w+)", output), ["survivor"])
+
+    def test_upgrade(self):
+        with ManagedSite("upgrade") as site:  # a restart stands in for ssh and apt-get
+            (_, command), = console_commands("upgrading.md", "Perform a rolling upgrade")
+            words = shlex.split(command)
+            ssh = words.index("ssh")
+            with MemberEach(words[:ssh - 1], site.members[0].environment, words[ssh:]) as each:
+                def restart_member(_):
+                    name = re.findall(r"(\w+): running", each.output())[-1]
+                    member = next(one for one in site.members if one.name == name)
+                    self.assertEqual(each.arguments[3], member.endpoint.rpartition(":")[0])
+                    site.stop(member)
+                    site.start(member)
+
+                self.assertEqual(len(each.finish(restart_member)), 3)
+                self.assertEqual(each.output().count("it has restarted"), 3)
+            site.check(*site.members)
+
+    def test_point_in_time(self):
+        with ManagedSite("point-in-time") as site:
+            client = site.members[0].client
+            site.wait_archived(client.put(b"/value", b"good"))
+            target = int(time.time()) + 1
+            eventually("the target has passed", lambda: time.time() > target + 1)
+            site.wait_archived(client.put(b"/value", b"bad"))
+            site.replacements["2026-12-18 14:05"] = time.strftime("%F %T", time.localtime(target))
+            dry_run = site.follow("backup.md", "Point-in-time recovery", failing="--dry-run")[0]
+            self.assertRegex(dry_run.stderr, "backups are verified .* a quorum of the old cluster")
+            site.check(*site.members, advanced=True)
+            self.assertEqual(site.members[2].client.get(b"/value").value, b"good")
+
+
 if __name__ == "__main__":
+    User.timeout = "30s"
     report.main()

@@ -3,6 +3,7 @@
 not in memory either once their call is over. Each is used in right and in wrong ways first."""
 
 import base64
+import contextlib
 import glob
 import json
 import os
@@ -279,8 +280,9 @@ class Directories(unittest.TestCase):
             member.client.put(b"k", b"v")
             modes = {os.stat(member.data_dir).st_mode & 0o7777}
             for folder, folders, names in os.walk(member.data_dir):
-                modes |= {os.lstat(os.path.join(folder, name)).st_mode & 0o7777
-                          for name in folders + names}
+                for name in folders + names:
+                    with contextlib.suppress(FileNotFoundError):  # a renamed temporary file
+                        modes.add(os.lstat(os.path.join(folder, name)).st_mode & 0o7777)
             self.assertEqual(modes, {0o700, 0o600})
             self.assertIn("removed group and other permissions", member.log_text())
 

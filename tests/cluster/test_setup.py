@@ -13,7 +13,6 @@ import os
 import pathlib
 import re
 import shutil
-import signal
 import socket
 import ssl
 import time
@@ -24,16 +23,9 @@ import report
 import secure
 from cluster import ROOT, SERVER, eventually, is_kvd
 from drill import wait_for_backup_processes
-from support.managed import (BREAKABLE, SECONDS, ManagedCluster, ManagedMember, Result,
-                             User, run, tokens_in)
+from support.managed import (BREAKABLE, RENAMES, SECONDS, ManagedCluster, ManagedMember, Result,
+                             User, files, killed, run, tokens_in, traced)
 from support.process import Running
-
-RENAMES = "?rename,?renameat,renameat2"
-
-
-def files(directory: str) -> dict[str, bytes]:
-    return {str(path.relative_to(directory)): path.read_bytes()
-            for path in pathlib.Path(directory).rglob("*") if path.is_file()}
 
 
 def names(members: ManagedCluster) -> list[str]:
@@ -47,19 +39,6 @@ def lose_data(member: ManagedMember) -> None:
     member.kill()
     wait_for_backup_processes(member.backup_dir)
     shutil.rmtree(member.data_dir)
-
-
-def traced(member: ManagedMember, options: list[str], *arguments: str) -> Result:
-    return run(["strace", "-qq", "-o", member.log_path + ".trace", *options,
-                *member.setup_command(*arguments)], member.environment, check=False)
-
-
-def killed(member: ManagedMember, step: int, *arguments: str) -> bool:
-    """Kills the command before it replaces its nth file. False if it has fewer."""
-    result = traced(member, ["-e", "trace=" + RENAMES, "-e",
-                             "inject=%s:signal=KILL:when=%d" % (RENAMES, step)], *arguments)
-    assert result.returncode in (0, -signal.SIGKILL), result.stderr
-    return result.returncode != 0
 
 
 @unittest.skipUnless(is_kvd(), "these commands are kvd's")
@@ -155,7 +134,8 @@ class Init(Case):
             self.assertIn("nothing was changed", again.stdout)
             self.assertEqual(tokens_in(again.stdout), members.tokens)
             self.fails(member.set_up("init", "--name", "m9", check=False), "belongs to member m1")
-            self.fails(members.enroll(member, members.tokens[0], check=False), "from kvd init")
+            self.fails(members.enroll(member, members.tokens[0], "--timeout", "1s", check=False),
+                       member.endpoint)
             self.assertEqual(files(member.dir), before)
 
     def test_lost_disks_never_produce_an_empty_cluster(self) -> None:
@@ -338,9 +318,8 @@ class Join(Case):
             members.wait_voter(m1)
             lose_data(m3)
             shutil.rmtree(m3.trust_dir)
+            self.fails(members.enroll(m3, members.invite(), check=False), "has this name")
             token = members.invite("--replace", "m3")
-            self.fails(members.enroll(m3, token, check=False), "keys and data are missing")
-            os.remove(m3.config_file)
             self.assertNotIn("kvctl context use", members.enroll(m3, token).stdout)
             members.start(m3)
             members.wait_voter(m3)

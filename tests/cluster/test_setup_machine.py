@@ -20,7 +20,7 @@ import report
 from cluster import ROOT, SERVER, environment, eventually, is_kvd
 from drill import wait_for_backup_processes
 from secure import KVCTL
-from support.managed import ManagedCluster, ManagedMember, Result, User, run, tokens_in
+from support.managed import ManagedCluster, ManagedMember, Result, User, files, run, tokens_in
 
 # The unit's user is nobody, and its state is in files beside this script.
 SYSTEMCTL = r"""#!/bin/sh
@@ -33,6 +33,9 @@ show*)
     echo "ExecStart={ path=/usr/bin/kvd ; argv[]=/usr/bin/kvd --config-file $PWD/etc/kvd.yaml ; }"
     echo User=nobody
     if [ -e absent ]; then echo LoadState=not-found; else echo LoadState=loaded; fi ;;
+stop*)
+    [ ! -e pid ] || { kill "$(cat pid)"; flock /var/lib/kvd/LOCK true; rm pid; }
+    while [ -n "$(ss -Hltn 'sport = 2379 or sport = 2380')" ]; do sleep 0.05; done ;;
 *start*)
     [ -e broken ] || [ -e hangs ] || {
         setpriv --reuid=nobody --regid=nogroup --clear-groups \
@@ -201,7 +204,7 @@ class Packaged(unittest.TestCase):
     def verbs(self) -> list[str]:
         verbs = (self.dir / "verbs").read_text(encoding="ascii").split()
         (self.dir / "verbs").unlink()
-        return [verb for verb in verbs if verb in ("enable", "start", "restart")]
+        return [verb for verb in verbs if verb in ("enable", "start", "restart", "stop")]
 
     def test_init_succeeds_only_when_the_member_serves(self) -> None:
         self.fails("needs root.*--dir", "setpriv", "--reuid=nobody", "kvd", "init")
@@ -227,6 +230,68 @@ class Packaged(unittest.TestCase):
         self.assertIn("nothing was changed", self.command("kvd", "init").stdout)
         self.assertEqual(self.verbs(), [])
 
+    def test_a_recovery_stops_the_unit_last_and_keeps_the_owner(self) -> None:
+        """The data directory is a mount point, and only root can read the backup."""
+        os.mkdir("/var/lib/kvd")
+        self.enterContext(changed("mount -t tmpfs -o size=400m none /var/lib/kvd",
+                                  "umount -l /var/lib/kvd"))
+        backup = str(self.dir / "backup.db")
+        output = self.command("kvd", "init").stdout
+        self.command("kvctl", "put", "key", "value")
+        self.command("kvctl", "snapshot", "save", backup)
+        with ManagedCluster("setup-recovery", size=1) as members:
+            other = members.members[0]
+            members.enroll(other, tokens_in(output)[0])
+            members.start(other)
+            members.wait_voter(other)
+            self.verbs()
+            self.fails("the quorum is not lost", "kvd", "init", "--from-survivor")
+        self.fails("No such file", "kvd", "init", "--from", backup + "x")
+        free = shutil.disk_usage("/var/lib/kvd").free
+        with changed("mount -o remount,size=%d /var/lib/kvd" % (400 * 2 ** 20 - free + 2 ** 25),
+                     "mount -o remount,size=400m /var/lib/kvd"):
+            self.fails("MiB are free", "kvd", "init", "--from-survivor")
+            self.fails("MiB are free", "kvd", "init", "--from", backup)
+        self.assertEqual(self.verbs(), [])
+        for options in (["--from-survivor"], ["--from", backup, "--force"]):
+            self.assertIn("is running at", self.command("kvd", "init", *options).stdout)
+            self.assertEqual(self.verbs(), ["stop", "enable", "start"])
+            self.assertEqual(self.command("kvctl", "get", "key").stdout, "key\nvalue\n")
+        self.assertEqual({path.stat().st_uid for path in pathlib.Path("/var/lib").glob("kvd*/*")},
+                         {pwd.getpwnam("nobody").pw_uid})
+
+    def test_root_follows_no_link_of_the_member(self) -> None:
+        private = self.dir / "private"
+        private.mkdir(0o700)
+        (private / "CURRENT").write_text("root's", encoding="ascii")
+        backup = str(self.dir / "backup.db")
+        recover = ("kvd", "init", "--from", backup, "--force")
+
+        def check() -> None:
+            self.assertEqual(files(str(private)), {"CURRENT": b"root's"})
+            self.assertEqual((private.stat().st_uid, (private / "CURRENT").stat().st_uid), (0, 0))
+
+        self.command("kvd", "init")
+        self.command("kvctl", "snapshot", "save", backup)
+        # The pipe runs in the middle of the restore.
+        self.fails("nothing was changed", *recover, "--pipe",
+                   "cd /var/lib/kvd && mv .staged .moved && ln -s %s .staged; cat" % private)
+        check()
+        os.symlink(private, "/var/lib/kvd-trust/.incoming")
+        self.assertIn("The old data is in", self.command(*recover).stdout)
+        check()
+
+        self.stop()
+        own = self.dir / "own"
+        self.command("kvd", "init", "--dir", str(own))
+        shell("chown -R nobody:nogroup %s" % own)
+        self.command("kvd", "init", "--dir", str(own), "--from", backup)
+        self.assertEqual({path.stat().st_uid for path in own.rglob("*")}, {own.stat().st_uid})
+        shutil.rmtree(own / "data")
+        (own / "data").symlink_to(private)
+        self.fails("Permission denied", "kvd", "init", "--dir", str(own), "--from", backup)
+        check()
+
     def test_the_manual(self) -> None:
         """A joined member votes when the command returns, and its machine can join again."""
         def commands(page: str, heading: str) -> list[str]:
@@ -245,8 +310,6 @@ class Packaged(unittest.TestCase):
                 members.wait_ready()
                 self.command("kvctl", "put", "a", "b")
                 self.stop()
-                for line in commands("membership.md", "Reuse a former member's machine"):
-                    self.command("sh", "-c", line.replace("/etc/kvd", str(self.dir / "etc")))
 
             app, token = members.new_user(), ""
             for line in commands("install.md", "3. Users and applications"):

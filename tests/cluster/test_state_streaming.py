@@ -68,7 +68,8 @@ class StateStreaming(unittest.TestCase):
         copy = cluster.wait_equal(CATCH_UP_SECONDS)
         for member in cluster.members:
             self.assertEqual(member.metric("kvd_diverged"), 0, member.log_tail())
-            self.assertEqual(len(databases(member)), 1, databases(member))
+            eventually("%s has removed its replaced database" % member.name,
+                       lambda m=member: len(databases(m)) == 1)
         return copy
 
     def wait_ready(self, cluster, *members):

@@ -70,6 +70,7 @@ class Unavailable(unittest.TestCase):
             status, text = fetch(first, "/health")
             self.assertEqual((status, json.loads(text)["reason"]), (503, "ALARM NOSPACE"))
             self.assertIn("alarm:NOSPACE", kvctl(other, "endpoint", "status")[1])
+            eventually("the alarm is logged", lambda: "NOSPACE alarm raised" in first.log_text())
             self.assertEqual(first.log_text().count("NOSPACE alarm raised"), 1)
             self.assertEqual(kvctl(first, "lock", "--try", "demo", "--", "echo", "held"),
                              (0, "held\n"))

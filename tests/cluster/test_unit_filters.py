@@ -7,6 +7,7 @@ for the paths that the run does not take. systemd itself does not run here; see 
 import contextlib
 import functools
 import glob
+import json
 import os
 import re
 import shutil
@@ -74,7 +75,7 @@ class Filters(unittest.TestCase):
         calls = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
         families = set(re.findall(r" socket(?:pair)?\((\w+)", trace))
 
-        self.assertLessEqual({"execve", "fdatasync", "ioprio_set"}, calls)
+        self.assertLessEqual({"execve", "fdatasync", "ioprio_set", "setpriority"}, calls)
         self.assertLessEqual({"AF_INET", "AF_UNIX", "AF_NETLINK"}, families)
         self.assertEqual(calls - allowed_calls(), set())
         self.assertLessEqual(
@@ -140,6 +141,7 @@ class Filters(unittest.TestCase):
                 "--name=m1", shared, "--listen-peer-urls", peers[0], "--cert-file=c/m1.crt",
                 "--key-file=c/m1.key", "--audit-log=./audit", "--token-issuers=issuers",
                 "--bcrypt-cost=4", "--backup-dir=backups", "--backup-interval=1s",
+                "--backup-keep=1000",
                 "--backup-pipe=gzip", "--backup-pipe-back=gzip -d", "--backup-sync=touch synced"]
 
     def drain_notifications(self):
@@ -175,10 +177,24 @@ class Filters(unittest.TestCase):
         os.kill(pid, signal.SIGHUP)
         for name in ("fetched", "synced"):
             eventually(name, lambda name=name: os.path.exists(self.path(name)), SECONDS, 0.2)
+        self.recover_from_backups(root)
         self.other.kill()  # without a quorum, a login makes kvd identify the local client
         eventually("AF_NETLINK is used", lambda: self.kvctl(
             root, "--command-timeout=1s", "snapshot", "save", "alone") and
             "AF_NETLINK, SOCK_DGRAM" in self.read("trace"), SECONDS, 0.2)
+
+    def recover_from_backups(self, root):
+        def put(key):
+            done = eventually("a put", lambda: self.kvctl(
+                root, "put", key, "v", "-w", "json").stdout, SECONDS, 0.2)
+            return str(json.loads(done)["header"]["revision"])
+
+        revision = put("lost")
+        self.succeed(root, "del", "lost")
+        latest = put("k")
+        eventually("the compaction", lambda: b"compacted" in self.kvctl(
+            root, "compaction", latest).stderr, SECONDS, 0.2)
+        self.succeed(root, "recover", "lost", "--rev", revision)
 
 
 if __name__ == "__main__":

@@ -21,9 +21,10 @@ import content6
 import kvctl
 import report
 from client import Refused
-from cluster import ROOT, SERVER, eventually
+from cluster import ROOT, SERVER, environment, eventually
 from crew import Crew
 from group import check_equal
+from support.member_each import MemberEach
 
 RELEASED = os.environ["RELEASED"]
 OLD = os.path.join(RELEASED, "build", "kvd")
@@ -131,6 +132,21 @@ class Upgrade(unittest.TestCase):
             strict = kvctl.run([member], "upgrade", "finish", "--require-complete")
             self.assertEqual(strict.returncode, 1 if ended.stderr else 0, strict.stderr)
         self.assertEqual(ended.stderr, "")
+
+    @unittest.skipUnless(HAS_VERSION_6, "member each is for upgrades from 0.3.0 on")
+    def test_member_each_upgrades_the_released_members(self):
+        cluster = self.start_released("upgrade-each")
+
+        def upgrade(name):
+            member = next(one for one in cluster.members if one.name == name)
+            self.stop(member)
+            member.server = SERVER
+            cluster.start(member)
+
+        command = kvctl.command(cluster.members[:1], "member", "each", "--settle", "1m")
+        with MemberEach(command, environment()) as each:
+            self.assertCountEqual(each.finish(upgrade), ["m1", "m2", "m3"])
+            self.assertEqual(each.output().count("it has restarted"), 3)
 
     def test_large_requests_need_version_6(self):
         cluster = self.start_released("upgrade-large")

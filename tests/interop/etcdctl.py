@@ -10,13 +10,22 @@ import cluster
 LIMIT_SECONDS = 30
 NEWEST = os.environ.get("ETCD") == "newest"  # of its makers, not Debian's
 
+# %16x: spaces and digits that fill exactly 16 columns.
+PADDED_ID = "(?:%s)" % "|".join(" {%d}[0-9a-f]{%d}" % (n, 16 - n) for n in range(16))
+
 # What may differ between two right answers: identities, terms, sizes, times, addresses.
 DIFFERENCES = (
-    (r'"(cluster_id|member_id|raft_term|ID|id)":\d+', r'"\1":N'),
+    (r'"(cluster_id|member_id|memberID|raft_term|ID|id|lease)":\d+', r'"\1":N'),
+    (r'"(cluster_id|member_id|ID)":"[0-9a-f]{1,16}"', r'"\1":"ID"'),
     (r'"(ClusterID|MemberID|RaftTerm|ID)" : \d+', r'"\1" : N'),
-    (r'"(Lease)" : [1-9]\d{9,}', r'"\1" : N'),
-    (r"(?<= ) ?\b[0-9a-f]{12,16}\b|\b[0-9a-f]{12,16}\b", "ID"),
+    (r'"(Lease)" : [1-9]\d*', r'"\1" : N'),
     (r"memberID:\d+", "memberID:N"),
+    (r"(?m)^Member %s (\w+ \w+ cluster) %s$" % (PADDED_ID, PADDED_ID),
+     r"Member PADDED_ID \1 PADDED_ID"),
+    (r"(?m)^[0-9a-f]{1,16}(?=, (un)?started, )", "ID"),
+    (r"(?m)^(\| +)[0-9a-f]{1,16}(?= +\|)", r"\1ID"),
+    (r"(?<=^Leadership transferred from )[0-9a-f]{1,16} to [0-9a-f]{1,16}$", "ID to ID"),
+    (r"\b[0-9a-f]{12,16}\b", "ID"),  # lease IDs: zero-padded, or at the end of a lock's key
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
     (r"took = \S+", "took = TIME"),
     (r'"ts":"[^"]*"', '"ts":"TIME"'),
@@ -45,8 +54,8 @@ def plain(output):
 
 
 def narrow(line):
-    """A line of a table, as narrow as can be: ids of some digits less make less wide ones."""
-    return re.sub(r"([- ])\1+", r"\1", line.group())
+    """A table line without its padding, since a column is as wide as its longest ID or port."""
+    return re.sub(r"(?<=\+)-+(?=\+)|(?<=\|) +| +(?=\|)", lambda run: run[0][0], line.group())
 
 
 def command_line(endpoints, arguments):

@@ -3,6 +3,7 @@
 tokens are taken by every member."""
 
 import concurrent.futures
+import json
 import os
 import subprocess
 import unittest
@@ -191,16 +192,20 @@ class Members(unittest.TestCase):
 
     def test_users_outlive_a_restart_and_clients_sign_in_anew(self):
         member = self.cluster.members[1]
+        first = json.loads(self.kvctl([member], "put", "/app/first", "0", "-w", "json",
+                                      user="root:toor-secret"))["header"]["revision"]
         command = [KVCTL, "--endpoints", member.endpoint, "--user", "alice:alice-secret", "watch",
-                   "/app/", "--prefix"]
+                   "/app/", "--prefix", "--rev", str(first)]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as watch:
+            self.assertEqual([watch.stdout.readline() for _ in range(3)],
+                             [b"PUT\n", b"/app/first\n", b"0\n"])
             self.kvctl([member], "get", "/app/x", user="alice:alice-secret")
             self.kvctl([member], "get", "/app/x", code=1)
             member.kill()
             self.cluster.start(member)
             eventually("it answers", lambda: self.serves(member))
             self.kvctl([member], "put", "/app/x", "1", user="root:toor-secret")
-            self.assertEqual(watch.stdout.readline(), b"PUT\n")
+            self.assertEqual([watch.stdout.readline() for _ in range(2)], [b"PUT\n", b"/app/x\n"])
             watch.kill()
         self.kvctl([member], "get", "/app/x", user="alice:wrong", code=1)
         self.assertEqual(self.kvctl([member], "get", "/app/x", user="alice:alice-secret"),

@@ -8,6 +8,8 @@ import etcdctl
 import report
 from cluster import Cluster, eventually
 
+LOCK_TTL = 8  # etcdctl gives up if an election and its reconnection take longer
+
 
 def endpoints(members):
     return ",".join(member.endpoint for member in members)
@@ -74,6 +76,7 @@ class Etcdctl(unittest.TestCase):
             self.run_on(self.cluster.members[number % 3:][:1], "put", "k%d" % (number % 7), "v")
         revision = json.loads(self.run_on(self.cluster.members, "get", "k1", "-w", "json"))
         self.run_on(self.cluster.members[:1], "compact", str(revision["header"]["revision"] - 5))
+        self.cluster.wait_ready()  # HashKV reads local state, which a linearizable read updates
         lines = self.run_on(self.cluster.members[:1], "endpoint", "hashkv", "--cluster")
         hashes = {line.split(b", ")[1] for line in lines.splitlines()}
         self.assertEqual((len(lines.splitlines()), len(hashes)), (3, 1), lines)
@@ -120,9 +123,9 @@ class Etcdctl(unittest.TestCase):
         with Cluster("etcdctl-lock") as cluster:
             cluster.start_and_wait()
             every = endpoints(cluster.members)
-            with etcdctl.start(every, ["lock", "n", "--ttl=3"]) as holder:
+            with etcdctl.start(every, ["lock", "n", "--ttl=%d" % LOCK_TTL]) as holder:
                 self.assertTrue(holder.wait_lines(1))
-                with etcdctl.start(every, ["lock", "n", "--ttl=3"]) as second:
+                with etcdctl.start(every, ["lock", "n", "--ttl=%d" % LOCK_TTL]) as second:
                     for _ in range(3):
                         leader = cluster.leader()
                         leader.kill()
@@ -131,6 +134,8 @@ class Etcdctl(unittest.TestCase):
                         cluster.wait_ready()
                         self.assertFalse(second.wait_lines(1, 2))
                         self.assertTrue(holder.process.poll() is None)
+                    self.assertFalse(second.wait_lines(1, LOCK_TTL))
+                    self.assertTrue(holder.process.poll() is None)
                     holder.interrupt()
                     self.assertTrue(second.wait_lines(1))
                     second.interrupt()

@@ -7,6 +7,7 @@ import time
 import etcdctl
 import report
 from client import prefix_end
+from cluster import eventually
 from pair import PairTest
 
 WAIT_SECONDS = 0.5
@@ -47,7 +48,13 @@ def wait_watching(side, running, key, lines=3):
         side.put(key, b"sentinel")
         return running.wait_lines(lines, 0.2)
     until(shown)
-    time.sleep(WAIT_SECONDS)  # for what the last put makes it show
+    side.put(key, b"last of " + key)
+    running.wait_line("last of " + key.decode())
+
+
+def wait_watchers(side, count):
+    eventually("the server has %d watchers" % count,
+               lambda: side.member.metric("etcd_debugging_mvcc_watcher_total") == count)
 
 
 class Watch(PairTest):
@@ -184,11 +191,11 @@ class Lease(PairTest):
 
     def test_keep_alive_keeps_a_lease(self):
         def scenario(side):
-            lease = grant(side, "3")
+            lease = grant(side, "6")
             side.put(b"kept", b"v", int(lease, 16))
             with start(side, "lease", "keep-alive", lease) as running:
-                time.sleep(5)
-                side.note("kept", side.get(b"kept").count, running.out.count(b"\n") >= 4)
+                side.note("renewed beyond the TTL", running.wait_lines(5, 60))
+                side.note("kept", side.get(b"kept").count)
                 side.api.call("etcdserverpb.Lease/LeaseRevoke", ID=int(lease, 16))
                 side.note("ends with the lease", running.wait())
                 side.note("out", sorted(set(etcdctl.plain(running.out).split("\n"))))
@@ -241,8 +248,11 @@ class LockAndElect(PairTest):
         def scenario(side):
             with start(side, "lock", "n") as holder:
                 holder.wait_lines(1)
+                wait_watchers(side, 0)
                 with start(side, "lock", "n") as waiter:
-                    until(lambda: len(keys(side, b"n/")) == 2)
+                    # etcdctl leaves its key behind if interrupted before its write is answered.
+                    wait_watchers(side, 1)
+                    side.note("in line", len(keys(side, b"n/")))
                     side.note("ends", waiter.interrupt() != 0)
                 side.note("left", until(lambda: len(keys(side, b"n/")) == 1))
                 holder.interrupt()
@@ -269,6 +279,7 @@ class LockAndElect(PairTest):
                         side.note("in line", until(lambda: len(keys(side, b"e/")) == 2))
                         time.sleep(WAIT_SECONDS)
                         side.note("waits", second.out)
+                        side.note("heard the first", listener.wait_lines(2))
                         side.note("resigns", first.interrupt())
                         side.note("elected", second.wait_lines(2), second.out.split(b"\n")[1])
                         side.note("heard", listener.wait_lines(4),

@@ -30,15 +30,21 @@ def keep_alive(side, *leases, note=True):
 
 
 def time_to_live(side, lease, keys=True):
-    """Notes what is left, roughly: whole seconds pass while a test runs."""
+    """Notes whether the lease has lost at most the time since side.began, in whole seconds."""
     reply = side.api.call(LEASE + "LeaseTimeToLive", ID=lease, keys=keys)
     left = reply.grantedTTL - reply.TTL
+    most = max(2, time.monotonic() - side.began + 1)
     side.note("time to live", reply.ID, reply.grantedTTL,
-              "about all" if 0 <= left <= 2 else reply.TTL, sorted(reply.keys))
+              "about all" if 0 <= left <= most else reply.TTL, sorted(reply.keys))
     return reply
 
 
 class Leases(PairTest):
+    def setUp(self):
+        super().setUp()
+        for side in self.sides:
+            side.began = time.monotonic()
+
     def test_ids_chosen_by_the_client(self):
         def scenario(side):
             side.call(LEASE + "LeaseGrant", TTL=60, ID=5)
@@ -119,7 +125,8 @@ class Leases(PairTest):
             side.call(LEASE + "LeaseGrant", TTL=10, ID=1)
             time.sleep(3)
             reply = side.api.call(LEASE + "LeaseTimeToLive", ID=1)
-            side.note("some time has passed", 5 <= reply.TTL <= 7)
+            side.note("some time has passed", 9 - (time.monotonic() - side.began) <= reply.TTL <= 7)
+            side.began = time.monotonic()
             keep_alive(side, 1)
             time_to_live(side, 1)
 
@@ -214,10 +221,10 @@ class Leases(PairTest):
 
     def test_a_kept_lease_outlives_its_time(self):
         def scenario(side):
-            lease = side.grant(ttl=2, lease=51)
+            lease = side.grant(ttl=5, lease=51)
             side.put(b"kept", b"v", lease)
             stream = side.api.stream(LEASE + "LeaseKeepAlive")
-            for _ in range(8):
+            for _ in range(14):
                 time.sleep(0.5)
                 stream.send(ID=lease)
                 side.note("kept", stream.read())

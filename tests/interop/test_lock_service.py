@@ -6,13 +6,15 @@ import time
 import etcdctl  # noqa: F401  (makes the cluster library importable)
 import report
 from client import Failed, prefix_end
+from cluster import eventually
 from pair import PairTest
 
 LOCK = "v3lockpb.Lock/"
 ELECTION = "v3electionpb.Election/"
 LEASE = "etcdserverpb.Lease/"
 KV = "etcdserverpb.KV/"
-WAIT_SECONDS = 0.4  # long enough for a call to be in the line
+WAIT_SECONDS = 0.4  # in which a call that must wait does not return
+DEADLINE_SECONDS = 4  # the key must be written before it
 SHORT_TTL = 2
 GONE_SECONDS = SHORT_TTL + 1 + 3  # an election timeout, and what kvd promises on top
 
@@ -28,8 +30,15 @@ def line(side, name):
 def begin(side, path, /, **fields):
     """A call that will wait; returns when it is in the line."""
     pending = side.api.begin(path, **fields)
+    key = b"%s/%x" % (fields["name"], fields["lease"])
+    eventually("%r is queued" % key, lambda: pending.done() or side.get(key).count)
     time.sleep(WAIT_SECONDS)
     return pending
+
+
+def await_removal(side, key):
+    """A server deletes the key of a canceled call in the background."""
+    eventually("%r is deleted" % key, lambda: not side.get(key).count)
 
 
 def finish(side, what, pending):
@@ -112,13 +121,12 @@ class LockService(PairTest):
             for lease in (1, 2, 3, 4):
                 side.grant(lease=lease)
                 waiting[lease] = begin(side, LOCK + "Lock", name=b"n", lease=lease)
-            side.note("granted", [lease for lease in waiting if waiting[lease].done()])
             for lease in (1, 2, 3, 4):
                 reply = finish(side, "lock %d" % lease, waiting[lease])
-                line(side, b"n")
-                side.call(LOCK + "Unlock", key=reply.key)
                 time.sleep(WAIT_SECONDS)
                 side.note("granted", [one for one in waiting if waiting[one].done()])
+                line(side, b"n")
+                side.call(LOCK + "Unlock", key=reply.key)
 
         self.same(scenario)
 
@@ -130,6 +138,7 @@ class LockService(PairTest):
             second = begin(side, LOCK + "Lock", name=b"n", lease=2)
             third = begin(side, LOCK + "Lock", name=b"n", lease=3)
             second.cancel()
+            await_removal(side, b"n/2")
             time.sleep(WAIT_SECONDS)
             side.note("keys", line(side, b"n"))
             side.note("third waits", third.done())
@@ -143,13 +152,15 @@ class LockService(PairTest):
             for lease in (1, 2):
                 side.grant(lease=lease)
             side.call(LOCK + "Lock", name=b"n", lease=1)
-            pending = side.api.begin(LOCK + "Lock", name=b"n", lease=2, timeout=1)
+            pending = side.api.begin(LOCK + "Lock", name=b"n", lease=2, timeout=DEADLINE_SECONDS)
             try:
                 pending.wait()
                 side.note("granted")
             except Failed as error:
-                side.note("ended", error.code.name)
-            time.sleep(WAIT_SECONDS)
+                # etcd's own report of the deadline can arrive before the client's timer fires.
+                by_etcd = not side.ours and error.text == "context deadline exceeded"
+                side.note("ended", "DEADLINE_EXCEEDED" if by_etcd else error.code.name)
+            await_removal(side, b"n/2")
             side.note("keys", line(side, b"n"))
 
         self.same(scenario)
@@ -293,7 +304,7 @@ class ElectionService(PairTest):
             second = begin(side, ELECTION + "Campaign", name=b"e", lease=2, value=b"2")
             third = begin(side, ELECTION + "Campaign", name=b"e", lease=3, value=b"3")
             second.cancel()
-            time.sleep(WAIT_SECONDS)
+            await_removal(side, b"e/2")
             side.note("keys", line(side, b"e"))
             side.call(ELECTION + "Resign", leader=first.leader)
             finish(side, "third", third)

@@ -39,6 +39,7 @@ class Members(unittest.TestCase):
             first, second = cluster.followers()
 
             self.add_once_healthy(first, "--learner")
+            cluster.wait_ready()  # etcdctl 3.4 lists the members without a linearizable read
             learner = self.ids(second)[""]
             for asked in cluster.members:
                 answer = etcdctl.run(asked.endpoint, ["member", "promote", learner])

@@ -112,10 +112,17 @@ class PythonWatches(PairTest):
     def test_once(self):
         def scenario(side):
             with connect(side) as client:
-                timer = threading.Timer(0.3, client.put, ("key", "value"))
-                timer.start()
+                add = client.add_watch_callback
+
+                def add_and_put(*arguments, **options):
+                    """watch_once() calls this, which returns when the watch exists."""
+                    watch_id = add(*arguments, **options)
+                    client.put("key", "value")
+                    return watch_id
+
+                client.add_watch_callback = add_and_put
                 side.note("once", shown(client.watch_once("key", timeout=TIMEOUT_SECONDS)))
-                timer.join()
+                client.add_watch_callback = add
                 try:
                     client.watch_once("key", timeout=0.3)
                     side.note("an event")
@@ -169,14 +176,18 @@ class PythonLeases(PairTest):
     def test_grant_refresh_and_revoke(self):
         def scenario(side):
             with connect(side) as client:
+                began = time.monotonic()
                 lease = client.lease(20, lease_id=1234)
                 side.note("granted", lease.id, lease.ttl, lease.granted_ttl)
                 client.put("a", "1", lease=lease)
                 client.put("b", "2", lease=lease)
                 time.sleep(2.2)
-                side.note("less is left", 16 <= lease.remaining_ttl <= 18)
+                left = lease.remaining_ttl
+                side.note("less is left", 19 - (time.monotonic() - began) <= left <= 18)
+                began = time.monotonic()
                 side.note("refreshed", [(one.ID, one.TTL) for one in lease.refresh()])
-                side.note("all is left", 19 <= lease.remaining_ttl <= 20)
+                left = lease.remaining_ttl
+                side.note("all is left", 19 - (time.monotonic() - began) <= left <= 20)
                 side.note("keys", sorted(lease.keys))
                 lease.revoke()
                 side.note("gone", client.get("a"), client.get("b"), lease.remaining_ttl,
@@ -187,8 +198,8 @@ class PythonLeases(PairTest):
     def test_a_lease_that_ends(self):
         def scenario(side):
             with connect(side) as client:
-                client.put("key", "value", lease=client.lease(2))
-                event = client.watch_once("key", timeout=TIMEOUT_SECONDS)
+                put = client.put("key", "value", lease=client.lease(2)).header.revision
+                event = client.watch_once("key", timeout=TIMEOUT_SECONDS, start_revision=put + 1)
                 side.note("deleted", shown(event))
 
         self.same(scenario)
@@ -212,8 +223,8 @@ class PythonLocks(PairTest):
                 side.note("first", first.acquire())
                 side.note("second", acquire(second, SHORT_SECONDS))
                 timer = threading.Timer(0.5, first.release)
-                timer.start()
                 began = time.monotonic()
+                timer.start()
                 side.note("second after first", acquire(second, TIMEOUT_SECONDS))
                 waited = time.monotonic() - began
                 timer.join()

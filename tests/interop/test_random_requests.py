@@ -43,6 +43,8 @@ class RandomRequests(unittest.TestCase):
     def run_seed(self, seed):
         taken, found = run(seed)
         if found:
+            # Shrinking can outlast the suite's time limit.
+            print("SEED=%d, step %d: %s" % (seed, len(taken), found), flush=True)
             fewer, again = differential.shrink(taken)
             self.fail("SEED=%d, step %d: %s\nThe same with fewer steps:\n%s\n%s" % (
                 seed, len(taken), found, again or "does not show again",
@@ -50,13 +52,14 @@ class RandomRequests(unittest.TestCase):
         return len(taken)
 
     def test_random_requests_get_the_answers_of_etcd(self):
+        print("seeds %s, " % SEEDS, end="", flush=True)
         began = time.monotonic()
         steps = 0
         for seed in SEEDS:
             with self.subTest(seed):
                 steps += self.run_seed(seed)
-        print("seeds %s, %d steps, %d a second, " % (
-            SEEDS, steps, steps / (time.monotonic() - began)), end="", flush=True)
+        print("%d steps, %d a second, " % (steps, steps / (time.monotonic() - began)), end="",
+              flush=True)
 
 
 if __name__ == "__main__":

@@ -183,6 +183,54 @@ class SameAnswers(unittest.TestCase):
                     self.assertEqual(answers[0], answers[1])
 
 
+class Normalization(unittest.TestCase):
+    """IDs are random, so the comparisons above seldom see a short one."""
+
+    IDS = [digit << shift for shift in range(0, 64, 4) for digit in (1, 15)] + [2 ** 64 - 1]
+
+    def outputs(self, template):
+        """The distinct normalized forms of a template, over all pairs of IDs."""
+        return {etcdctl.plain(template.format(one, other).encode())
+                for one in self.IDS for other in self.IDS}
+
+    def test_ids_of_every_length_compare_equal(self):
+        for template in ("Member {:16x} added to cluster {:16x}\n\nETCD_NAME=x\n",
+                         "Member {:16x} removed from cluster {:16x}\n",
+                         "Member {:16x} promoted in cluster {:16x}\n",
+                         "{:x}, started, m1, , , false\n{:x}, unstarted, , , , true\n",
+                         "Leadership transferred from {:x} to {:x}\n",
+                         "lease {:016x} revoked\nmemberID:{} alarm:NOSPACE\n",
+                         '"MemberID" : {}\n"Lease" : {}\n',
+                         '{{"cluster_id":{},"members":[{{"ID":{}}}]}}\n',
+                         '{{"memberID":{},"lease":{}}}\n',
+                         '{{"member_id":"{:x}","members":[{{"ID":"{:x}"}}]}}\n',
+                         "| {:16x} |   started |\n| {:x} | unstarted |\n"):
+            with self.subTest(template):
+                self.assertEqual(len(self.outputs(template)), 1)
+
+    def test_column_widths_compare_equal(self):
+        self.assertEqual(etcdctl.plain(b"+----+---+\n| ID | A |\n| 1f |   |\n"),
+                         etcdctl.plain(b"+------+---+\n|  ID  | A |\n| 1f2e |   |\n"))
+
+    def test_other_differences_remain(self):
+        added = "Member {:16x} added to cluster {:16x}\n"
+        for right, wrong in ((added, added.replace("Member ", "Member  ")),
+                             (added, added.replace("cluster ", "cluster  ")),
+                             (added, added.replace(" added", "  added")),
+                             ("lease {:016x} revoked\n", "lease  {:016x} revoked\n"),
+                             ("| {:x} | a b |\n", "| {:x} | a  b |\n"),
+                             ("| {:x} | a-b |\n", "| {:x} | a--b |\n"),
+                             ('"Lease" : {}\n', '"Lease" : 0\n'),
+                             ("b/1\n", "b/2\n")):
+            with self.subTest(wrong):
+                self.assertFalse(self.outputs(right) & self.outputs(wrong))
+
+    def test_missing_padding_remains(self):
+        line = b"Member %s added to cluster ffffffffffffffff\n"
+        self.assertNotEqual(etcdctl.plain(line % b" fffffffffffffff"),
+                            etcdctl.plain(line % b"fffffffffffffff"))
+
+
 def add_test(group):
     setattr(SameAnswers, "test_%s_answers_as_etcd_does" % group,
             lambda self: self.compare(group))

@@ -1,5 +1,5 @@
 /* Checks the ABI of libkvd.so.0: its functions exist and its structs keep their sizes.
- * Functions may be added. Extending an options struct needs a new struct or soname. */
+ * New data gets a new function; see docs/adr/0011-libkvd.md. */
 #include <kvd.h>
 #include <stdio.h>
 

@@ -341,10 +341,13 @@ class Recovery(Case):
         first("lock", "job", lock="a", ttl=600)
         driver("campaign", "office", value="old", lock="leader", ttl=600)
         driver("put", "key", value="saved")
+        first("register", "early", value="saved", ttl=600)
         driver.send("lock", "job", lock="a", ttl=600)
         self.await_queue("job", 2)
         self.kvctl("snapshot", "save", backup)
         first("unlock", lock="a")
+        self.kvctl("lease", "revoke", "%x" % self.member.client.get(b"early").lease)
+        first("update", value="new")  # on a lease that the backup lacks
         driver.receive()
         driver("proclaim", value="new", lock="leader")
         driver("register", "registered", value="up", ttl=600)
@@ -361,6 +364,8 @@ class Recovery(Case):
             driver("events")
         driver("await-view", "key", value="saved")
         eventually("the key is back", lambda: driver("get", "registered") == "up", SECONDS)
+        eventually("the key has left the restored lease", lambda: driver("get", "early") == "new",
+                   SECONDS)
         eventually("the value is back", lambda: driver("leader", "office")["Value"] == "new",
                    SECONDS)
         driver("resign", lock="leader")
@@ -400,6 +405,8 @@ class Recovery(Case):
             driver("put", "fill/%d" % number, value="v" * 1_000_000)
         self.member.kill()  # the new term makes the holder check its fence
         self.member.start(dict(self.member.options_used, **{"--quota-backend-bytes": str(1 << 20)}))
+        # The quota applies to the measured size, which includes the keys once they are reapplied.
+        eventually("the alarm is raised", lambda: "NOSPACE" in self.kvctl("alarm", "list"), SECONDS)
         with self.fails("rejected: .*space exceeded"):
             driver("put", "fill/more")
         self.assertFalse(driver("lost", lock="a", timeout=1))

@@ -4,10 +4,11 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
-#define TTL_S     2 /* the minimum that the server grants */
+#define TTL_MIN_S 2  /* the minimum that the server grants */
+#define TTL_S     10 /* leaves time for a renewal on a loaded machine */
 #define TTL_MAX_S 9000000000
 #define PAUSE_US  20000
-#define WAIT_MS   20000
+#define WAIT_MS   40000
 
 static atomic_int lost_code;
 
@@ -23,7 +24,7 @@ static int64_t grant(int64_t wanted_s, int64_t wanted_id)
 
     EXPECT(kvd_lease_grant(client, wanted_s, wanted_id, &id, &ttl_s, &err) == 0);
     EXPECT(wanted_id != 0 ? id == wanted_id : id != 0);
-    EXPECT(ttl_s >= wanted_s && ttl_s >= TTL_S);
+    EXPECT(ttl_s >= wanted_s && ttl_s >= TTL_MIN_S);
     return id;
 }
 
@@ -79,9 +80,14 @@ static void a_key_goes_with_its_lease(void)
     EXPECT(ttl_s == 0);
 }
 
+static void a_ttl_is_raised_to_the_minimum(void)
+{
+    grant(-1, 0);
+}
+
 static void an_id_is_granted_once(void)
 {
-    int64_t id = grant(-1, 4711);
+    int64_t id = grant(600, 4711);
     struct kvd_lease_options options = {.id = id};
     struct kvd_lease *lease = NULL;
     int64_t unused = 0;
@@ -147,14 +153,39 @@ static void adopted_leases_live_until_they_are_left(void)
     EXPECT(kvd_lease_close(kept, &err) == 0);
 }
 
+/* The long lease is due after 12 s. The short one is renewed after 4 and 8. */
+static void a_lease_past_half_of_its_interval_is_renewed_with_another(void)
+{
+    struct kvd_lease *leases[2];
+    int64_t lowest_ms;
+    int64_t first_ms;
+    int64_t left_ms;
+
+    EXPECT(kvd_lease_open(client, &(struct kvd_lease_options){.ttl_s = 36}, &leases[0],
+                          &err) == 0);
+    first_ms = lowest_ms = kvd_lease_left_ms(leases[0]);
+    EXPECT(kvd_lease_open(client, &(struct kvd_lease_options){.ttl_s = 12}, &leases[1],
+                          &err) == 0);
+    while ((left_ms = kvd_lease_left_ms(leases[0])) <= lowest_ms) {
+        EXPECT(first_ms - left_ms < 11000);
+        lowest_ms = left_ms;
+        usleep(PAUSE_US);
+    }
+    EXPECT(first_ms - lowest_ms > 5000);
+    EXPECT(kvd_lease_close(leases[0], &err) == 0);
+    EXPECT(kvd_lease_close(leases[1], &err) == 0);
+}
+
 int main(int argc, char **argv)
 {
     open_client(argc, argv);
     a_key_goes_with_its_lease();
+    a_ttl_is_raised_to_the_minimum();
     an_id_is_granted_once();
     the_longest_lease_is_kept();
     only_leases_that_exist_are_adopted();
     adopted_leases_live_until_they_are_left();
+    a_lease_past_half_of_its_interval_is_renewed_with_another();
     kvd_close(client);
     return 0;
 }

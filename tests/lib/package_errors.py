@@ -12,8 +12,9 @@ import re
 import grpc
 
 from drivers import ROOT, Driver, Failed
+from support.error_page import retry_classes
 
-# What a client does, by the Retry column of the manual.
+# What a client does, by the error's retry class in the manual.
 REACTIONS = {"yes": "retried with a new ID", "unknown outcome": "retried with the same ID",
              "after a fix": "rejected", "applied": "applied"}
 EXCEPTIONS = {
@@ -90,8 +91,7 @@ class Errors:
                           if not any(message.startswith(text) for message in messages)], [])
 
     def test_each_error_is_retried_as_the_manual_says(self):
-        retry = dict(re.findall(r"^\| `(.*?)` \| `\w+` \| ([a-z ]+) \|", read("docs/errors.md"),
-                                re.M))
+        retry = retry_classes()
         expected = {name: EXCEPTIONS.get(name) or REACTIONS[retry[message]]
                     for name, (_, message) in statuses().items()}
         if self.table.endswith(".go"):  # clientv3 repeats these calls itself

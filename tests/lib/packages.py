@@ -11,6 +11,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 
 import support  # noqa: F401
 from drivers import ROOT, Driver, Failed
@@ -216,6 +217,18 @@ class Behavior:
             paused("put", "paused-result", value="late", lock="a")
         self.assertTrue(paused("lost", lock="a"))
         healthy("unlock", lock="a")
+
+    def test_a_lease_past_half_of_its_interval_is_renewed_with_another(self):
+        """The long lease is due after 12 s. The short one is renewed after 4 and 8."""
+        driver, began = self.driver(), time.monotonic()
+        driver("lock", "long", lock="a", ttl=36)
+        driver("lock", "short", lock="b", ttl=12)
+        lowest_ms = 36000
+        while (left_ms := self.await_queue("long", 1)[0].ttl_ms) < lowest_ms + 2000:
+            lowest_ms = min(lowest_ms, left_ms)
+            time.sleep(0.2)
+        self.assertGreater(time.monotonic() - began, 6, "it was renewed in the first half")
+        self.assertGreater(lowest_ms, 25000, "it was renewed on its own")
 
     def test_a_waiter_keeps_its_position_when_its_member_is_killed(self):
         follower, others, waiter = self.follower_first()

@@ -25,7 +25,8 @@ from kvd._attempt import Attempt, not_responding
 from kvd._channel import AioChannel, ThreadChannel
 from kvd._links import Lane, Links
 from kvd._loops import CALLS
-from kvd._renewer import Renewer, _Line
+from kvd._renewer import Renewer, Tenure, _Line
+from kvd._wire import Message, encode
 
 UNDISCOVERABLE = {"--advertise-client-urls": "http://0.0.0.0:1"}
 
@@ -294,6 +295,20 @@ class Application(OneMember):
                     wait.result()
         """ % ((2000, 35) if LONG else (50, 0)))
 
+    def test_no_lease_is_renewed_early_while_others_wait_to_be_sent(self):
+        async def queued():
+            renewer = Renewer(unittest.mock.Mock())
+            renewer._client_loop, renewer._open = asyncio.get_running_loop(), lambda: None
+            sent = kvd._tasks.now() - 150  # past half of the interval
+            tenures = [Tenure(renewer, sent, Message(encode((3, 600))), print) for _ in range(200)]
+            for tenure in tenures:
+                renewer._schedule(tenure)
+            renewer._renew_group(tenures[0])
+            renewer._renew_group(tenures[-1])
+            return len(renewer._due)
+
+        self.assertEqual(asyncio.run(queued()), 64 + 1)
+
 
 class Network(Case):
     def test_dropped_connections_cost_no_lock_or_queue_position(self):
@@ -440,6 +455,7 @@ class Network(Case):
         packages.await_request_ids([member])
         client = self.client(member.endpoint)
         first, leader = client.lock("job", ttl=600), client.campaign("e", "old", ttl=600)
+        early = client.register("early", "saved", ttl=600)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             waiter = pool.submit(client.lock, "job", ttl=600)
             eventually("it waits", lambda: len(client.get_prefix("job/")) == 2, SECONDS)
@@ -447,6 +463,8 @@ class Network(Case):
             first.release()
         leader.proclaim("new")
         client.register("registered", "", ttl=600)
+        kvctl.must([member], "lease", "revoke", "%x" % client.get("early").lease)
+        early.update("new")  # on a lease that the backup lacks
         member.kill()
         shutil.rmtree(member.data_dir)
         kvctl.must([member], "snapshot", "restore", backup, "--name", member.name, "--data-dir",
@@ -455,5 +473,7 @@ class Network(Case):
         cluster.start_and_wait()
         self.assertTrue(waiter.result().lost.wait(SECONDS))
         eventually("the key is back", lambda: client.get("registered"), SECONDS)
+        eventually("the key has left the restored lease",
+                   lambda: client.get("early").value == b"new", SECONDS)
         eventually("the value is back", lambda: client.leader("e").value == b"new", SECONDS)
         leader.resign()

@@ -194,7 +194,7 @@ class Examples(unittest.TestCase):
         for built in self.both("config"):
             prefix = built + "/"
             self.client.put(prefix.encode() + b"a", b"1")
-            process = start(built, self.endpoints, prefix, "2")
+            process = start(built, self.endpoints, prefix, "6")
             loaded = lines_until(process, "loaded")
             self.client.put(prefix.encode() + b"b", b"2")
             changed = lines_until(process, "revision")
@@ -215,7 +215,8 @@ class Examples(unittest.TestCase):
             self.client.put(("/release/releases/%s/server.ini" % name).encode(), text)
             self.client.put(b"/release/current", ("/release/releases/%s/" % name).encode())
         switch("v1", b"port=1\n")
-        process = start("release", self.endpoints, "/release", "4", backup)
+        # The debounce delay is 1 to 2 s, depending on the host name.
+        process = start("release", self.endpoints, "/release", "10", backup)
         lines_until(process, "v1: port=1")
         switch("v2", b"none")
         time.sleep(1.5)
@@ -226,7 +227,7 @@ class Examples(unittest.TestCase):
 
     def test_instances_are_registered_until_they_end(self):
         for built in self.both("service"):
-            first = start(built, self.endpoints, built, "10.0.0.1:80", "3")
+            first = start(built, self.endpoints, built, "10.0.0.1:80", "8")
             lines_until(first, "instance 10.0.0.1:80")
             second = finish(start(built, self.endpoints, built, "10.0.0.2:80", "0"))
             taken = finish(start(built, self.endpoints, built, "10.0.0.1:80", "0"), code=1)

@@ -1,5 +1,6 @@
 """Scheduled backups: configures them, lists them and restores from them."""
 
+import contextlib
 import glob
 import json
 import os
@@ -34,6 +35,16 @@ def listed(folder):
 def reaches(folder, revision):
     return any(backup["revision"] <= revision <= backup["leadsToRevision"]
                for backup in listed(folder))
+
+
+def children(member):
+    """The member's child processes: the backup process, and any replay process."""
+    found = []
+    for path in glob.glob("/proc/[0-9]*/stat"):
+        with contextlib.suppress(OSError), open(path, encoding="utf-8", errors="replace") as file:
+            if int(file.read().rpartition(") ")[2].split()[1]) == member.process.pid:
+                found.append(int(path.split("/")[2]))
+    return found
 
 
 def restore(cluster, member, source, *more):

@@ -11,6 +11,7 @@ import subprocess
 import threading
 import time
 import unittest
+from typing import Callable
 
 from cluster import ROOT, Cluster, Member, environment, eventually
 
@@ -30,6 +31,7 @@ class Relay:
         self.last_request = b""  # replies are dropped once a request has contained this
         self.held_request = b""  # a request that contains this waits until it is cleared
         self.holds = threading.Event()
+        self.on_request: Callable[[bytes], object] = len  # called before data is forwarded
         self.refuses = False
         self.generation = 0
         threading.Thread(target=self.accept, daemon=True).start()
@@ -57,6 +59,7 @@ class Relay:
                             while self.held_request and self.held_request in data:
                                 self.holds.set()
                                 time.sleep(0.02)
+                            self.on_request(data)
                             far.sendall(data)
                         elif not self.drops_replies:
                             near.sendall(data)

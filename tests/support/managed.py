@@ -9,8 +9,10 @@ SERVER and KVCTL select the programs, and IO_THREADS applies as in any other clu
 
 import json
 import os
+import pathlib
 import re
 import shutil
+import signal
 import ssl
 import subprocess
 import urllib.error
@@ -24,6 +26,7 @@ from secure import KVCTL, grpc, read
 
 BREAKABLE = os.path.join(cluster.ROOT, "build", "fail", "kvd")
 SECONDS = 60
+RENAMES = "?rename,?renameat,renameat2"
 
 Result = subprocess.CompletedProcess[str]
 
@@ -255,3 +258,22 @@ class ManagedCluster(cluster.Cluster):
         user = self.new_user()
         user.kvctl("login", self.invite("--user", name))
         return user
+
+
+def files(directory: str) -> dict[str, bytes]:
+    return {str(path.relative_to(directory)): path.read_bytes()
+            for path in pathlib.Path(directory).rglob("*") if path.is_file()}
+
+
+def traced(member: ManagedMember, options: list[str], *arguments: str) -> Result:
+    return run(["strace", "-qq", "-o", member.log_path + ".trace", *options,
+                *member.setup_command(*arguments)], member.environment, check=False)
+
+
+def killed(member: ManagedMember, step: int, *arguments: str, within: str = "") -> bool:
+    """Kills the command before it replaces its nth file. False if it has fewer. strace counts each
+    system call separately. `within` counts only the calls on that directory's descriptor."""
+    result = traced(member, [*(["-P", within] if within else []), "-e", "trace=" + RENAMES, "-e",
+                             "inject=%s:signal=KILL:when=%d" % (RENAMES, step)], *arguments)
+    assert result.returncode in (0, -signal.SIGKILL), result.stderr
+    return result.returncode != 0

@@ -199,8 +199,10 @@ class Contest(Row):
         seconds = ACT_SECONDS + (TTL_SECONDS if action == "crash" else 0)
         deadline = PACE.clock() + seconds
         # A waiter learns of its removal from its pending call. If the fault has interrupted that
-        # call, the repeated one is a new request.
-        interrupted = action == "evict" and any(end == math.inf for _, end in place.host.faults)
+        # call, the repeated one is a new request. Clients also leave a member without a leader.
+        interrupted = action == "evict" and (
+            any(end == math.inf for _, end in place.host.faults)
+            or self.site.former_leader in self.site.impaired)
         await until(place.host.name, "reports its result after '%s'" % action,
                     lambda: self.has_left(place, may_return=interrupted), seconds, 0.1)
         for one in self.queue[:self.slots]:

@@ -100,10 +100,12 @@ class Host:
         if self.has_password:
             environment.update(KVCTL_USER=USER, KVCTL_PASSWORD=PASSWORD)
         with open(self.output.path, "ab") as output, open(self.errors.path, "ab") as errors:
+            # Popen's own group option would fork, and the child can hang in gRPC's fork handler.
+            group = ["setpriv", "--regid", str(network.BALANCED_GROUP), "--keep-groups"]
             self.process = subprocess.Popen(
-                ["bash", "-c", command or self.row.command], cwd=self.folder, env=environment,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=errors, start_new_session=True,
-                group=network.BALANCED_GROUP if self.balanced else None)
+                [*(group if self.balanced else []), "bash", "-c", command or self.row.command],
+                cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, stdout=output,
+                stderr=errors, start_new_session=True)
         self.note("started with %s and a %s" % (
             "the balancer" if self.balanced else ",".join(one.name for one in machines),
             "password" if self.has_password else "certificate"))

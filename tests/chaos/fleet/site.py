@@ -102,6 +102,7 @@ class Site:
         self.voters = self.machines[:VOTERS]
         self.spare = self.machines[VOTERS]
         self.impaired: list[Machine] = []  # by the current fault
+        self.former_leader: Optional[Machine] = None  # when that fault began
         self.directory = os.path.join(folder, "endpoints")  # for scripts, like a DNS record
         self.publish()
 
@@ -199,6 +200,9 @@ class Site:
                         "--client-cert-auth": None, **self.common_options()})
         if joins:
             machine.place.set_rules("retired")
+            with machine.calling:  # a connection from before the retirement may still be silent
+                machine.client.close()
+                machine.client.connect()
         machine.start(options)
 
     async def add_learner(self, new: Machine) -> None:

@@ -1,0 +1,490 @@
+#!/usr/bin/python3
+"""kvd init --from and --from-survivor, and kvd join on a former member: each refusal, the choice of
+the CA, and interruptions. test_runbooks.py has the manual's procedures, and test_setup_machine.py
+the systemd unit.
+
+RELEASED names the tree of a version without managed certificates.
+"""
+
+import glob
+import itertools
+import os
+import pathlib
+import shutil
+import unittest
+from typing import Any, Optional
+
+import report
+from cluster import SERVER, Cluster, eventually, is_kvd
+from drill import wait_for_backup_processes
+from secure import read
+from support.logins import WAIT
+from support.managed import (SECONDS, ManagedCluster, ManagedMember, Result, User, files, killed,
+                             run, tokens_in)
+from support.managed_runbook import is_archived
+
+
+def stop(*members: ManagedMember) -> None:
+    for member in members:
+        member.kill()
+    for member in members:
+        wait_for_backup_processes(member.backup_dir)
+
+
+def copy(directory: str, suffix: str = ".copy") -> str:
+    return shutil.copytree(directory, directory + suffix, symlinks=True)
+
+
+def put_back(directory: str, suffix: str = ".copy") -> None:
+    shutil.rmtree(directory, ignore_errors=True)
+    shutil.copytree(directory + suffix, directory, symlinks=True)
+
+
+def old_data(member: ManagedMember) -> dict[str, bytes]:
+    (aside,) = glob.glob(member.data_dir + "/replaced-until-*")
+    return dict(files(aside), LOCK=read(member.data_dir + "/LOCK"))
+
+
+@unittest.skipUnless(is_kvd(), "these commands are kvd's")
+class Case(unittest.TestCase):
+    cluster: ManagedCluster
+
+    def start(self, size: int) -> list[ManagedMember]:
+        name = "init-from-" + self.id().rpartition(".test_")[2][:40]
+        self.cluster = self.enterContext(ManagedCluster(name, size))
+        self.cluster.start_and_wait().members[0].client.put(b"key", b"value")
+        return list(self.cluster.members)
+
+    def save(self, name: str = "backup.db") -> str:
+        path = os.path.join(self.cluster.folder, name)
+        member = self.cluster.running()[0]
+        member.kvctl("snapshot", "save", path, "--context", "kvd", "--endpoints", member.endpoint)
+        return path
+
+    def refused(self, member: ManagedMember, text: str, *arguments: str, code: int = 1) -> None:
+        """Nothing may change but what a running member writes."""
+        def state() -> dict[str, bytes]:
+            changing = ("data/", "backups/", "audit.log") if member.running() else ()
+            return {name: content for name, content in files(member.dir).items()
+                    if not name.startswith(changing)}
+
+        before = state()
+        result = member.set_up(*arguments, check=False)
+        self.assertEqual((result.returncode, result.stdout), (code, ""), result.stderr)
+        self.assertRegex(result.stderr, "(?s)kvd (init|join): .*" + text)
+        self.assertEqual(state(), before)
+        self.assertEqual(glob.glob(member.data_dir + "/.staged"), [])
+
+    def bring_up(self, member: ManagedMember, *arguments: str) -> Result:
+        result = member.set_up(*arguments)
+        self.assertNotIn('"event"', result.stdout + result.stderr)
+        self.cluster.start(member)
+        self.cluster.wait_voter(member)
+        return result
+
+    def value(self, user: User, member: ManagedMember) -> Optional[str]:
+        """With the user's own files; None if they no longer work."""
+        paths = user.credentials()
+        result = user.kvctl("get", "key", "--print-value-only", "--endpoints", member.client_url,
+                            *("--%s=%s" % (key, paths[key]) for key in ("cacert", "cert", "key")),
+                            "--command-timeout", "30s", check=False)
+        return result.stdout.strip() if result.returncode == 0 else None
+
+    def rotate(self, *users: User) -> None:
+        self.cluster.kvctl("cert", "rotate-ca", *WAIT)
+        for user in (*users, *self.cluster.running()):
+            user.kvctl("cert", "renew")
+        self.cluster.kvctl("cert", "rotate-ca", "--finish", *WAIT)
+        for member in self.cluster.running():
+            eventually("the old CA is gone", lambda: read(
+                member.trust_dir + "/ca.crt").count(b"BEGIN") == 1)
+
+
+class Backups(Case):
+    def test_checks_come_before_any_change(self) -> None:
+        (m1,) = self.start(1)
+        backup = self.save()
+        damaged = pathlib.Path(self.cluster.folder, "damaged.db")
+        damaged.write_bytes(read(backup)[:5000] + b"damage" + read(backup)[5006:])
+        eventually("a backup", lambda: is_archived(m1, 2))
+        for text, *options in (("needs? --from", "--at", "1h"), ("needs? --from", "--force"),
+                               ("either --from", "--from", backup, "--from-survivor"),
+                               ("--at: ", "--from", backup, "--at", "noon"),
+                               ("must not be 0", "--from", backup, "--rev", "0")):
+            self.refused(m1, text, "init", *options, code=2)
+        for text, *options in (
+                ("No such file", backup + "x"), ("damaged.db", str(damaged)),
+                ("does not cover", m1.backup_dir, "--rev", "999"),
+                ("not the key of a CA", backup, "--ca-key", m1.trust_dir + "/member.key"),
+                ("a quorum of the old cluster answers", backup),
+                ("a quorum of the old cluster answers", backup, "--dry-run"),
+                ("checks passed, but a kvd is running", backup, "--force")):
+            self.refused(m1, text, "init", "--from", *options)
+        self.refused(self.cluster.new_member(), "a quorum .*m1", "init", "--from", backup)
+        stop(m1)
+        before = files(m1.dir)
+        self.assertRegex(m1.set_up("init", "--from", backup, "--dry-run").stdout,
+                         "(?s)restore revision 2 of .*nothing was changed")
+        self.assertEqual(files(m1.dir), before)
+
+    def test_settings_stay_and_tokens_increase_however_often(self) -> None:
+        (m1,) = self.start(1)
+        first_tokens = self.cluster.tokens
+        revoked = self.cluster.login("app")
+        self.cluster.kvctl("user", "grant-role", "app", "root")
+        target = m1.client.put(b"key", b"target")
+        eventually("a backup", lambda: is_archived(m1, target))
+        self.cluster.kvctl("cert", "revoke", "app")
+        issued = m1.client.put(b"key", b"later")
+        eventually("it is archived", lambda: is_archived(m1, issued))
+        with open(m1.config_file, "a", encoding="ascii") as file:
+            file.write("# mine\nmax-txn-ops: 77\n")
+        stop(m1)
+        backups = copy(m1.backup_dir)
+        for _ in range(2):
+            data = files(m1.data_dir)
+            command = ["init", "--dir", m1.dir, "--from", backups, "--rev", str(target)]
+            output = run([SERVER, *command], m1.environment).stdout
+            self.assertRegex(output, r"valid again.*\n  [0-9a-f]{16}  app  ")
+            self.assertEqual(len(set(tokens_in(output)) - set(first_tokens)), 2)
+            again = run([SERVER, *command], m1.environment).stdout
+            self.assertIn("nothing was changed", again)
+            self.assertEqual(tokens_in(again), tokens_in(output))
+            self.assertEqual(old_data(m1), data)
+            shutil.rmtree(*glob.glob(m1.data_dir + "/replaced-until-*"))
+            self.cluster.start(m1)
+            self.cluster.wait_ready(m1)
+            self.assertEqual(self.value(revoked, m1), "target")
+            self.assertIn(b"\n# mine\nmax-txn-ops: 77\n", read(m1.config_file))
+            self.assertGreater(m1.client.status().header.revision, issued)
+            issued = m1.client.put(b"key", b"later")
+            stop(m1)
+
+    def test_new_machines_with_and_without_the_ca_key(self) -> None:
+        (m1,) = self.start(1)
+        user = self.cluster.login("root")
+        backup = self.save()
+        pathlib.Path(backup + ".piped").write_bytes(b"x" + read(backup))
+        stop(m1)
+        source = ("init", "--from", backup + ".piped", "--pipe", "tail -c +2")
+        m2, m3, m4 = (self.cluster.new_member() for _ in range(3))
+        output = self.bring_up(m2, *source, "--ca-key", m1.trust_dir + "/ca.key").stdout
+        self.assertRegex(output, "(?s)Dropped members: m1.*update the clients.*The CA is kept")
+        self.assertEqual(self.value(user, m2), "value")
+        self.assertIsNone(self.value(m1, m2))
+        stop(m2)
+        output = self.bring_up(m3, *source).stdout
+        self.assertRegex(output, "new CA. Every client needs .*kvctl login TOKEN --force")
+        self.bring_up(m4, "join", tokens_in(output)[0])
+        user.kvctl("login", m4.kvctl("invite", "--user", "root").stdout.strip(), "--force")
+        self.assertEqual(self.value(user, m4), "value")
+
+    def test_a_forgotten_ca_key_can_be_passed_later(self) -> None:
+        (m1,) = self.start(1)
+        user = self.cluster.login("root")
+        source = ("init", "--from", self.save())
+        stop(m1)
+        m2 = self.cluster.new_member()
+        self.assertEqual(m2.set_up("init", "--from-survivor", check=False).returncode, 1)
+        self.assertFalse(os.path.exists(m2.dir))
+        self.assertNotIn("may have later writes", m2.set_up(*source).stdout)
+        source += ("--ca-key", m1.trust_dir + "/ca.key")
+        self.refused(m2, "add --force to return", *source)
+        self.assertIn("may have later writes", self.bring_up(m2, *source, "--force").stdout)
+        self.assertEqual(self.value(user, m2), "value")
+
+    def test_a_gap_needs_consent(self) -> None:
+        (m1,) = self.start(1)
+        for value in (b"1", b"2", b"3"):
+            revision = m1.client.put(b"key", value)
+            eventually("it is archived", lambda: is_archived(m1, revision))
+        stop(m1)
+        (archive,) = glob.glob(m1.backup_dir + "/*/*-r%d-i*.log" % revision)[-1:]
+        pathlib.Path(archive).write_bytes(b"damage")
+        self.refused(m1, "nothing was changed", "init", "--from", m1.backup_dir)
+        output = self.bring_up(m1, "init", "--from", m1.backup_dir, "--allow-gap").stdout
+        self.assertRegex(output, "lost because of a gap")
+
+    def test_an_unmanaged_cluster(self) -> None:
+        released = os.environ.get("RELEASED")
+        (m1,) = self.start(1)
+        stop(m1)
+        backup = os.path.join(self.cluster.folder, "unmanaged.db")
+        with Cluster("init-from-unmanaged", 1,
+                     server=released + "/build/kvd" if released else SERVER) as plain:
+            old: Any = plain.start_and_wait().members[0]
+            old.client.put(b"key", b"unmanaged")
+            reach = ("--endpoints", old.endpoint)
+            for auth in ("false", "true"):
+                if auth == "true":
+                    for command in ("user add root:secret", "user grant-role root root",
+                                    "auth enable"):
+                        m1.kvctl(*command.split(), *reach)
+                    reach += ("--user", "root:secret")
+                m1.kvctl("snapshot", "save", backup + auth, *reach)
+            self.refused(self.cluster.new_member(), "a quorum", "init", "--from", backup + auth)
+            old.kill()
+            shutil.rmtree(m1.dir)
+            shutil.copytree(old.data_dir, m1.data_dir)
+        self.refused(m1, "use kvd --force-new-cluster", "init", "--from-survivor")
+        pathlib.Path(m1.config_file).write_text("name: mine\n", encoding="ascii")
+        self.refused(m1, "use kvctl snapshot restore", "init", "--from", backup + auth)
+        for auth in ("false", "true"):
+            member = self.cluster.new_member()
+            output = self.bring_up(member, "init", "--from", backup + auth).stdout
+            self.assertIn("without managed certificates. Every client needs", output)
+            self.assertEqual("Authentication is disabled" in output, auth == "false")
+            self.assertIn(auth, member.kvctl("auth", "status").stdout)
+            second = self.cluster.new_member()
+            self.bring_up(second, "join", tokens_in(output)[0])
+            self.assertEqual(self.value(second, second), "unmanaged")
+            stop(member, second)
+
+
+class Authorities(Case):
+    def test_old_data_never_brings_back_a_replaced_ca(self) -> None:
+        (m1,) = self.start(1)
+        user = self.cluster.login("root")
+        old_backup = self.save()
+        stop(m1)
+        copy(m1.data_dir)
+        old_trust = copy(m1.trust_dir)
+        self.cluster.start_and_wait()
+        self.rotate(user)
+        new_backup, new_ca = self.save("new.db"), read(m1.trust_dir + "/ca.crt")
+        saved_key = shutil.copy(m1.trust_dir + "/ca.key", self.cluster.folder)
+
+        def check() -> None:
+            self.assertEqual(read(m1.trust_dir + "/ca.crt"), new_ca)
+            self.assertEqual(self.value(user, m1), "value")
+            stop(m1)
+
+        # A change of the members gives the old data a higher generation than the trust file's.
+        stop(m1)
+        put_back(m1.data_dir)
+        trust = read(m1.trust_dir + "/trust")
+        self.cluster.start_and_wait()
+        m1.kvctl("member", "update", "m1", "--peer-urls",
+                 m1.peer_url + ",https://127.0.0.2:%d" % m1.peer_port)
+        eventually("the file follows", lambda: read(m1.trust_dir + "/trust") != trust)
+        self.assertIn("trust-ca-outdated", m1.log_text())
+        check()
+        self.bring_up(m1, "init", "--from-survivor")
+        self.cluster.login("root")
+        check()
+
+        self.refused(m1, "has since replaced", "init", "--from", old_backup,
+                     "--ca-key", old_trust + "/ca.key")
+        self.bring_up(m1, "init", "--from", old_backup)
+        check()
+
+        put_back(m1.trust_dir)
+        self.assertIn("new CA", m1.set_up("init", "--from", new_backup, "--dry-run").stdout)
+        self.bring_up(m1, "init", "--from", new_backup, "--ca-key", saved_key)
+        check()
+
+        shutil.rmtree(m1.dir)
+        self.refused(m1, "append that CA's", "init", "--from", old_backup, "--ca-key", saved_key)
+        pathlib.Path(saved_key).write_bytes(read(saved_key) + new_ca)
+        self.bring_up(m1, "init", "--from", old_backup, "--ca-key", saved_key)
+        check()
+
+    def test_a_recovery_during_a_rotation_continues_it(self) -> None:
+        (m1,) = self.start(1)
+        renewed, waiting = self.cluster.login("root"), self.cluster.login("root")
+        m1.kvctl("cert", "rotate-ca", *WAIT)
+        renewed.kvctl("cert", "renew")
+        stop(m1)
+        self.bring_up(m1, "init", "--from-survivor")
+        self.assertEqual([self.value(user, m1) for user in (renewed, waiting)], ["value"] * 2)
+        self.rotate(renewed, waiting)
+
+    def test_snapshot_restore_prefers_the_newest_trust_file(self) -> None:
+        """Without a quorum, the members exchange their files before either can propose its own."""
+        outdated, current = self.start(2)
+        backup = self.save()
+        copy(outdated.trust_dir)
+        self.cluster.kvctl("cert", "rotate-ca", *WAIT)
+        stop(outdated, current)
+        put_back(outdated.trust_dir)
+        cas = read(current.trust_dir + "/ca.crt")
+        self.assertNotEqual(read(outdated.trust_dir + "/ca.crt"), cas)
+        for _ in range(2):
+            self.cluster.new_member()
+        for member in outdated, current:
+            shutil.rmtree(member.data_dir)
+            member.kvctl("snapshot", "restore", backup, "--data-dir", member.data_dir,
+                         "--name", member.name, "--initial-cluster", self.cluster.initial_cluster(),
+                         "--initial-advertise-peer-urls", member.peer_url)
+        self.cluster.start(outdated, current)
+        eventually("it takes the newer file", lambda: read(outdated.trust_dir + "/ca.crt") == cas)
+        self.assertEqual(read(current.trust_dir + "/ca.crt"), cas)
+
+
+class Survivors(Case):
+    def test_a_quorum_or_a_better_survivor_answers(self) -> None:
+        m1, m2, m3, m4 = self.start(4)
+        backup = self.save()
+        self.refused(m1, "the quorum is not lost", "init", "--from-survivor")
+        stop(m1)
+        self.refused(m1, "the quorum is not lost .*m2", "init", "--from-survivor")
+        revision = self.cluster.wait_writable(m2, b"missed")
+        stop(m3, m4)
+        self.refused(m1, "m2 is a better survivor", "init", "--from-survivor")
+        self.refused(m1, "m2 has survived with revision", "init", "--from", backup)
+        self.assertIn("Writes that only other members stored are lost",
+                      m1.set_up("init", "--from-survivor", "--force", "--dry-run").stdout)
+        self.assertRegex(m2.set_up("init", "--from-survivor", "--dry-run").stdout,
+                         "has revision %d" % revision)
+        stop(m2)
+        data = files(m2.data_dir)
+        output = self.bring_up(m2, "init", "--from-survivor").stdout
+        self.assertRegex(output, "has revision %d of " % revision)
+        self.assertEqual(old_data(m2), data)
+        self.assertEqual(m2.client.get(b"missed").value, b"yes")
+
+    def test_a_database_that_lags_behind_the_log(self) -> None:
+        (m1,) = self.start(1)
+        stop(m1)
+        output = self.bring_up(m1, "init", "--from-survivor", "--past", str(10 ** 15)).stdout
+        self.assertIn("The CA is kept", output)
+        self.assertEqual(self.value(m1, m1), "value")
+        self.assertGreater(m1.client.put(b"key", b"later"), 10 ** 15)
+
+    def test_a_damaged_survivor_stays_as_it_is(self) -> None:
+        m1, m2 = self.start(2)
+        stop(m1, m2)
+        pathlib.Path(m1.data_dir, "CURRENT").write_bytes(b"damage")
+        self.refused(m1, "use another survivor", "init", "--from-survivor")
+        shutil.rmtree(m1.data_dir)
+        self.refused(m1, "holds no usable member", "init", "--from-survivor")
+
+
+class FormerMembers(Case):
+    def test_only_a_valid_token_replaces_a_member_that_no_quorum_needs(self) -> None:
+        m1, m2, m3 = self.start(3)
+        token = self.cluster.invite()
+        self.refused(m3, "still belongs to a cluster", "join", token)
+        other = self.cluster.new_member()
+        self.refused(m3, "still belongs to a cluster", "join", token, "--name", "m9",
+                     "--peer-port", str(other.peer_port))
+        stop(m3)
+        foreign = tokens_in(self.bring_up(other, "init").stdout)[0]
+        self.refused(m3, "still belongs to a cluster", "join", foreign)
+        stop(other)
+
+        # The other two were only unreachable.
+        stop(m1, m2)
+        tokens = tokens_in(self.bring_up(m1, "init", "--from-survivor").stdout)
+        self.cluster.start(m2, m3)
+        self.cluster.wait_ready(m2, m3)
+        self.refused(m2, "still belongs to a cluster", "join", tokens[0])
+        stop(m2)
+        self.refused(m2, "does not know this token", "join", token)
+        before = files(m2.dir)
+        self.assertIn("Would set aside", m2.set_up("join", tokens[0], "--dry-run").stdout)
+        self.assertEqual(files(m2.dir), before)
+        data = files(m2.data_dir)
+        self.assertIn("The old data is in", self.bring_up(m2, "join", tokens[0]).stdout)
+        self.assertEqual(old_data(m2), data)
+        self.refused(m3, "checks passed, but a kvd is running", "join", tokens[1])
+        stop(m3)
+        self.bring_up(m3, "join", tokens[1])
+
+        stop(m3)
+        self.cluster.wait_writable(m1)
+        token = self.cluster.invite("--replace", "m3")
+        self.bring_up(m3, "join", token)
+        self.assertEqual(self.value(m3, m3), "value")
+
+
+@unittest.skipUnless(shutil.which("strace"), "strace is not installed")
+class Interruptions(Case):
+    def interrupt(self, member: ManagedMember, *arguments: str) -> None:
+        """Kills the command at one more rename each time. Before the commit point it starts over;
+        afterward it continues, and a kill at its first rename would make no progress."""
+        config, data = read(member.config_file), files(member.data_dir)
+        step, n_blocked = 1, 0
+
+        def kill(_: int) -> bool:
+            if n_blocked == 0 and os.path.exists(member.config_file + ".part"):  # the commit point
+                return killed(member, 1, *arguments, within=member.data_dir)
+            return killed(member, step, *arguments)
+
+        for _ in itertools.takewhile(kill, range(500)):
+            if b"interrupted-setup" in read(member.config_file):
+                n_blocked += 1
+                self.cluster.start(member)
+                self.assertEqual(member.process.wait(SECONDS), 2)
+                is_moving = any(os.path.exists(member.trust_dir + name)
+                                for name in ("/.staged", "/.incoming"))
+                step = 2 if is_moving else step + 1
+            elif n_blocked == 0:
+                self.assertEqual(read(member.config_file), config)
+                self.assertLessEqual(data.items(), files(member.data_dir).items())
+                step += 1
+            else:
+                step += 1
+        self.assertGreater(n_blocked, 20)
+        self.assertEqual(old_data(member), data)
+        self.cluster.start(member)
+        self.cluster.wait_voter(member)
+        self.assertEqual(self.value(member, member), "value")
+
+    def test_each_command_is_killed_at_each_step(self) -> None:
+        m1, m2 = self.start(2)
+        backup = self.save()
+        stop(m1, m2)
+        self.interrupt(m1, "init", "--from-survivor")
+        self.interrupt(m2, "join", self.cluster.invite())
+        stop(m1, m2)
+        shutil.rmtree(*glob.glob(m1.data_dir + "/replaced-until-*"))
+        self.interrupt(m1, "init", "--from", backup)
+
+    def test_another_recovery_can_follow_an_interrupted_one(self) -> None:
+        (m1,) = self.start(1)
+        first = self.save()
+        m1.client.put(b"key", b"second")
+        second = self.save("second.db")
+        stop(m1)
+        with open(m1.config_file, "a", encoding="ascii") as file:
+            file.write("max-txn-ops: 77\n")
+        self.assertTrue(killed(m1, 3, "init", "--from", first, within=m1.data_dir))
+        self.assertIn(b"interrupted-setup", read(m1.config_file))
+        before = files(m1.dir)
+        m1.set_up("init", "--from", second, "--dry-run", check=False)
+        self.assertEqual(files(m1.dir), before)
+        self.bring_up(m1, "init", "--from", second)
+        self.assertEqual(self.value(m1, m1), "second")
+        self.assertIn(b"max-txn-ops: 77", read(m1.config_file))
+
+    def test_a_replaced_configuration_file_costs_no_data(self) -> None:
+        (m1,) = self.start(1)
+        backup = self.save()
+        stop(m1)
+        m1.set_up("init", "--from", backup)
+        shutil.rmtree(*glob.glob(m1.data_dir + "/replaced-until-*"))
+        # As after a kill just before the end, and an operator who removes the blocked file.
+        os.mkdir(m1.trust_dir + "/.incoming")
+        os.unlink(m1.config_file)
+        data = files(m1.data_dir)
+        self.bring_up(m1, "init", "--from", backup, "--past", "5")
+        self.assertEqual(old_data(m1), data)
+
+    def test_recovered_keys_never_found_an_empty_cluster(self) -> None:
+        (m1,) = self.start(1)
+        backup = self.save()
+        stop(m1)
+        m1.set_up("init", "--from", backup)
+        shutil.rmtree(m1.data_dir)
+        self.assertIn("belongs to an existing cluster", run(
+            [SERVER, "bootstrap", "--config-file", m1.config_file], m1.environment, False).stderr)
+        self.cluster.start(m1)
+        self.assertEqual(m1.process.wait(SECONDS), 1)
+        self.bring_up(m1, "init", "--from", backup)
+        self.assertEqual(self.value(m1, m1), "value")
+
+
+if __name__ == "__main__":
+    User.timeout = "30s"
+    report.main()

@@ -1,0 +1,158 @@
+"""Runs the console blocks of the manual on a managed cluster that is in use.
+
+    with ManagedSite("name") as site:
+        site.members[2].kill()
+        site.follow("membership.md", "Replace a member")
+        site.check(*site.running())
+
+The site has three members with TLS and authentication, and a user `app` whose processes hold a
+lock and run a `kvctl reload` host throughout. The prompt mN selects member N, and TOKEN is the
+oldest unused token. The members are set up with --dir, so the site stops and starts them where
+systemd would; test_setup_machine.py covers the unit.
+"""
+
+import contextlib
+import os
+import pathlib
+import re
+import shlex
+from typing import Any, Optional
+
+from client import etcdrpc
+from cluster import ROOT, eventually
+from drill import wait_for_backup_processes
+from secure import KVCTL
+from support.managed import SECONDS, ManagedCluster, ManagedMember, Result, User, run
+from support.process import Running
+
+LOCK = "/site/lock"
+RELEASES = "/site/conf"
+
+
+def console_commands(page: str, heading: str) -> list[tuple[str, str]]:
+    """The prompts and commands under a heading."""
+    text = pathlib.Path(ROOT, "docs", page).read_text(encoding="utf-8")
+    section = re.split(r"\n#+ ", text.split("# %s\n" % heading)[1])[0]
+    return re.findall(r"^ *(\w+)\$ (.*)", re.sub(r"\\\n +", "", section), re.MULTILINE)
+
+
+def is_archived(member: ManagedMember, revision: int) -> bool:
+    listed = member.kvctl("snapshot", "list", member.backup_dir, check=False).stdout
+    return any(int(end) >= revision for end in re.findall(r" to .* (\d+)$", listed, re.MULTILINE))
+
+
+class ManagedSite(ManagedCluster):
+    app: User
+    holder: Running
+    host: Running
+    fence = ""  # of the held lock
+
+    def __init__(self, name: str) -> None:
+        super().__init__("runbook-" + name)
+        self.replacements: dict[str, str] = {}  # example values of the manual, and the real ones
+        self.processes = contextlib.ExitStack()
+        self.n_releases = 0
+
+    def __enter__(self) -> "ManagedSite":
+        with contextlib.ExitStack() as cleanup:
+            cleanup.push(self)
+            self.start_and_wait()
+            self.start_application()
+            cleanup.pop_all()
+        return self
+
+    def close(self, keep: bool = False) -> None:
+        self.processes.close()
+        super().close(keep)
+
+    def start_application(self) -> None:
+        self.app = self.login("app")
+        self.kvctl("role", "add", "app")
+        self.kvctl("role", "grant-permission", "app", "readwrite", "/site/", "--prefix")
+        self.kvctl("user", "grant-role", "app", "app")
+        self.holder = self.background("lock", LOCK, "--ttl", "15m", "--", "sh", "-c",
+                                      'echo "$KVD_FENCE"; exec sleep 900')
+        self.fence = self.holder.wait_line(LOCK, SECONDS)
+        self.publish()
+        self.host = self.background(
+            "reload", "--prefix", RELEASES, "--into", os.path.join(self.app.dir, "conf"),
+            "--settle", "100ms", "--", "sh", "-c", 'cat "$0/conf/file"; exec sleep 900',
+            self.app.dir)
+        self.host.wait_line("release 1", SECONDS)
+
+    def background(self, *arguments: str) -> Running:
+        return self.processes.enter_context(Running([KVCTL, *arguments], self.app.environment))
+
+    def publish(self) -> str:
+        """Makes a new release current, and returns the line that the host will print."""
+        self.n_releases += 1
+        source = pathlib.Path(self.app.dir, "source")
+        source.mkdir(exist_ok=True)
+        line = "release %d" % self.n_releases
+        (source / "file").write_text(line + "\n", encoding="ascii")
+        self.app.kvctl("import", str(source), "--prefix", RELEASES, "--release")
+        return line
+
+    def wait_archived(self, revision: int) -> None:
+        eventually("m1 archives revision %d" % revision,
+                   lambda: is_archived(self.members[0], revision), SECONDS)
+
+    def stop(self, member: ManagedMember) -> None:
+        if member.running():
+            assert member.terminate() == 0
+        wait_for_backup_processes(member.backup_dir)
+
+    def set_up(self, member: ManagedMember, arguments: list[str]) -> Result:
+        """A member with data keeps running during the checks, as under systemd."""
+        if not os.path.exists(member.data_dir + "/IDENTITY"):
+            self.stop(member)
+        result = member.set_up(*arguments, check=False)
+        if "the checks passed, but" in result.stderr:
+            self.stop(member)
+            result = member.set_up(*arguments, check=False)
+        if result.returncode == 0 and "--dry-run" not in arguments:
+            self.start(member)
+            self.wait_voter(member)
+        return result
+
+    def type(self, prompt: str, command: str) -> Result:
+        """Runs one command of the manual. Any prompt other than mN is m1's administrator."""
+        member = next((one for one in self.members if one.name == prompt), self.members[0])
+        for example, real in {"/var/backups/kvd": member.backup_dir, **self.replacements}.items():
+            command = command.replace(example, real)
+        words = [self.tokens.pop(0) if word == "TOKEN" else word
+                 for word in shlex.split(command, comments=True)]
+        if words == ["systemctl", "stop", "kvd"]:
+            self.stop(member)
+            return Result(words, 0, "", "")
+        result = (self.set_up(member, words[1:]) if words[0] == "kvd" else
+                  run(words, member.environment, check=False))
+        self.tokens += re.findall(r"kvdt1_[\w-]+", result.stdout)
+        return result
+
+    def follow(self, page: str, heading: str, failing: Optional[str] = None) -> list[Result]:
+        """Runs all commands of a section. Only those that contain `failing` may and must fail."""
+        results = []
+        for prompt, command in console_commands(page, heading):
+            result = self.type(prompt, command)
+            assert (result.returncode != 0) == (failing is not None and failing in command), \
+                "%s: exit code %d\n%s%s" % (command, result.returncode, result.stdout,
+                                            result.stderr)
+            results.append(result)
+        assert results, "%s has no commands under %s" % (page, heading)
+        return results
+
+    def check(self, *voters: Any, advanced: bool = False) -> None:
+        """Exactly these members vote, and the application has kept its lock, its host and its
+        permissions. `advanced`: new fencing tokens must pass any that a lost history issued."""
+        for member in voters:
+            self.wait_voter(member)
+        listed = voters[0].client.call("Cluster/MemberList", etcdrpc.MemberListRequest())
+        assert sorted(one.name for one in listed.members) == sorted(one.name for one in voters)
+        assert "permission denied" in self.app.kvctl("get", "/other", check=False).stderr
+        assert self.app.kvctl("lock", LOCK, "--try", "--", "true", check=False).returncode == 121
+        self.app.kvctl("put", "/site/fenced", "yes", "--fence", self.fence)
+        token = self.app.kvctl("lock", "/site/next", "--", "sh", "-c", "echo $KVD_LOCK_TOKEN")
+        assert int(token.stdout) > int(self.fence.rpartition(":")[2]) + advanced * 10 ** 11
+        self.host.wait_line(self.publish(), SECONDS)
+        assert self.holder.process.poll() is None, self.holder.errors
