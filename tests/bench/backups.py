@@ -44,7 +44,7 @@ def back_up(members, keys, value_size, copy_seconds):
     path, aside = one.data_dir + ".backup", one.data_dir + ".restored"
     shared = ["--keys", str(keys), "--value-size", str(value_size), "--connections", "4"]
     Load(members, "fill", shared[:4] + ["--connections", "6", "--streams", "64", "--seconds",
-                                        "1", "--warm-up", "0"]).result()
+                                        "1", "--warm-up", "0"]).prepare()
     time.sleep(3)
     floors = [copy_seconds(one)]
     saved = timed(*kvctl.command([one], "snapshot", "save", path))

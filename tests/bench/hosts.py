@@ -17,20 +17,10 @@ import urllib.request
 import support  # noqa: F401
 import kvctl
 from cluster import ROOT, WRAPPER, Cluster, environment
+from measure import build_with_libkvd
 
-HERE = os.path.dirname(os.path.abspath(__file__))
 LIMIT = 300  # seconds for a release
 SENT = rb"\netcd_network_client_grpc_sent_bytes_total (\S+)"
-
-
-def build():
-    program = os.path.join(ROOT, "build", "rel", "bench", "hosts")
-    os.makedirs(os.path.dirname(program), exist_ok=True)
-    subprocess.run(["cc", "-std=c11", "-D_GNU_SOURCE", "-O2", "-I" + os.path.join(ROOT, "cli/lib"),
-                    "-o", program, os.path.join(HERE, "hosts", "hosts.c"),
-                    os.path.join(ROOT, "build", "libkvd.a"), "-lnghttp2", "-lprotobuf-c", "-lssl",
-                    "-lcrypto", "-ljansson", "-lresolv", "-lpthread"], check=True)
-    return program
 
 
 def sent(cluster):
@@ -98,7 +88,8 @@ def main():
             release(cluster, directory, "v1", files, size)
             began = time.monotonic()
             with subprocess.Popen(
-                    WRAPPER + [build(), ",".join(member.endpoint for member in cluster.members),
+                    WRAPPER + [build_with_libkvd("hosts"),
+                               ",".join(member.endpoint for member in cluster.members),
                                "/app", str(hosts)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                     text=True, env=environment()) as process:
                 took = arrival_times(process, "v1", hosts)[-1] - began

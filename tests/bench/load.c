@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "tests/bench/exchange.h"
 #include "tests/bench/pauses.h"
+#include "tests/bench/replicate.h"
 
 #define EVENTS_MAX    512
 #define TICK_MS       100
@@ -410,6 +411,9 @@ int main(int argc, char **argv)
     }
     if (argc == 2 && strcmp(argv[1], "exchange") == 0) {
         return exchange_run();
+    }
+    if (argc == 2 && strcmp(argv[1], "replicate") == 0) {
+        return replicate_run();
     }
     options_parse(&load.o, argc, argv);
     open_all(&load);

@@ -128,10 +128,10 @@ class Pauses:
         return {"longest pause of the machine, ms": float(told)} if told else {}
 
 
-def exchanges():
-    """How many requests a second this machine carries for servers that do nothing else."""
-    return float(subprocess.run([LOAD, "exchange"], stdout=subprocess.PIPE, text=True, check=True,
-                                timeout=60).stdout)
+def baseline(kind):
+    """Requests per second of servers that do nothing but "exchange" or "replicate" bytes."""
+    return float(subprocess.run([LOAD, kind], stdout=subprocess.PIPE, text=True, check=True,
+                                cwd=FOLDER, timeout=60).stdout)
 
 
 # ---- the load -----------------------------------------------------------------------------
@@ -141,6 +141,17 @@ def from_newest_etcd(program):
     """The path of "etcd" or "benchmark", which is built the first time."""
     return subprocess.run([os.path.join(ports.ROOT, "tests", "newest-etcd"), program], check=True,
                           stdout=subprocess.PIPE, text=True, timeout=1800).stdout.strip()
+
+
+def build_with_libkvd(name):
+    """Compiles tests/bench/NAME/NAME.c, and returns the path of the program."""
+    program = os.path.join(os.path.dirname(LOAD), name)
+    os.makedirs(os.path.dirname(program), exist_ok=True)
+    subprocess.run(["cc", "-std=c11", "-D_GNU_SOURCE", "-O2", "-Icli/lib", "-o", program,
+                    "tests/bench/%s/%s.c" % (name, name), "build/libkvd.a", "-lnghttp2",
+                    "-lprotobuf-c", "-lssl", "-lcrypto", "-ljansson", "-lresolv", "-lpthread"],
+                   cwd=ports.ROOT, check=True)
+    return program
 
 
 def tls_options(member):
@@ -196,3 +207,8 @@ class Load:
             print(text, end="", flush=True)
             result["errors"] = result["errors"] or 1
         return result
+
+    def prepare(self):
+        """For a load that only sets a workload up, whose errors no table would show."""
+        if self.result()["errors"]:
+            raise LoadFailed("the load %s, which sets the workload up, had errors" % self.mode)

@@ -29,7 +29,7 @@ def rewrite(_: str, members: list[Member], arguments: argparse.Namespace) -> dic
     keys = ["--keys", str(arguments.rewrite_mb * 10 ** 6 // ROW_BYTES),
             "--value-size", str(VALUE_BYTES)]
     put = keys + ["--connections", "4", "--warm-up", "0.2", "--seconds"]
-    Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).result()
+    Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).prepare()
     statuses = [member.client.status() for member in members]
     leader, = [member for member, status in zip(members, statuses)
                if status.leader == status.header.member_id]
@@ -38,7 +38,7 @@ def rewrite(_: str, members: list[Member], arguments: argparse.Namespace) -> dic
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         rewrites = [pool.submit(defragment, leader)]
         while not rewrites[0].done():
-            Load(members, "put", put + ["2"]).result()
+            Load(members, "put", put + ["2"]).prepare()
         seconds = "%.1f" % (rewrites[0].result() * 1.1)
         turns = measure.turns([leader])
         result = Load(members, "put", put + [seconds],

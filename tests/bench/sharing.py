@@ -214,6 +214,8 @@ def beside_careless(kind, members, team, seconds, is_kvd):
     with signed_in(members[0], "careless") as client:
         command = ["setpriv", "--pdeathsig", "KILL", sys.executable, careless.__file__, kind,
                    client.metadata[0][1], *(member.endpoint for member in members)]
+    if kind == "ranges":  # else the tail measures how this client competes for the processors
+        command = ["chrt", "--idle", "0"] + command
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           text=True) as load, concurrent.futures.ThreadPoolExecutor() as pool:
         if load.stdout.readline() != "ready\n":
@@ -226,6 +228,8 @@ def beside_careless(kind, members, team, seconds, is_kvd):
                 measure.metrics(member)["etcd_debugging_mvcc_watcher_total"]
                 for member in members if member.running())
         outcomes = json.loads(load.communicate()[0])
+    if figures.get("watches created") == 0 or (kind != "stall" and not outcomes):
+        raise measure.LoadFailed("the careless team's requests did not reach the cluster")
     figures.update({"careless requests " + name: outcomes.get(name, 0)
                     for name in ("accepted", "rejected")})
     return took, figures

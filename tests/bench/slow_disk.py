@@ -38,13 +38,13 @@ def fill(members, keys=KEYS, times=1, size=256, clients=6, streams=64):
     for _ in range(times):
         Load(members, "fill", ["--connections", str(clients), "--streams", str(streams),
                                "--keys", str(keys), "--value-size", str(size), "--seconds",
-                               "1", "--warm-up", "0"]).result()
+                               "1", "--warm-up", "0"]).prepare()
 
 
 def scatter(members):
     """Spreads the newest rows of adjacent keys across the database."""
     Load(members, "put", ["--connections", "16", "--streams", "16", "--keys", str(KEYS),
-                          "--seconds", "10", "--warm-up", "0"]).result()
+                          "--seconds", "10", "--warm-up", "0"]).prepare()
 
 
 # ---- cases: setup and action -------------------------------------------------------------

@@ -10,7 +10,7 @@ from measure import Load
 LIMIT_SECONDS = 120
 LOCKS = 30
 LOCK_TTL = 10
-LOCK_SECONDS = 20
+LOCK_SECONDS = 30  # a multiple of the time between commits of lease changes
 DAY_SECONDS = 86400
 
 
@@ -58,7 +58,7 @@ def uniform(mode):
         keys = ["--keys", str(arguments.reseed_keys), "--value-size", str(arguments.value_size)]
         there = members[0].client.prefix(b"bench/", count_only=True, timeout=LIMIT_SECONDS).count
         if there < arguments.reseed_keys:
-            Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).result()
+            Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).prepare()
         return Load(members, mode, keys + ["--seconds", str(arguments.seconds),
                                            "--warm-up", str(arguments.warm_up)]).result()
     return run

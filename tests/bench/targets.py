@@ -73,7 +73,7 @@ def listing(keys: Keys, mode: str = "list") -> Run:
 
 def large_gets(_: str, members: list[Member], arguments: Namespace) -> Result:
     options = ["--keys", "16", "--value-size", str(1 << 20), "--connections", "4"]
-    Load(members, "fill", options).result()
+    Load(members, "fill", options).prepare()
     return dict(Load(members, "range", options + timing(arguments)).result())
 
 
@@ -131,7 +131,8 @@ def large_puts_then_memory(system: str, members: list[Member], arguments: Namesp
 
 LISTS = (("list 20,000 x 4 KiB", listing(LARGE)),
          ("stream 20,000 x 4 KiB", listing(LARGE, "stream")),
-         ("list 50,000 x 256 B", listing(SMALL)))
+         ("list 50,000 x 256 B", listing(SMALL)),
+         ("stream 50,000 x 256 B", listing(SMALL, "stream")))
 SHARED = {"fresh": True, "cluster": "targets"}
 UNCACHED = {"fresh": True, "cluster": "uncached", "system": "kvd",
             "options": {"--read-cache-bytes": "4MiB"}}

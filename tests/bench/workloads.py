@@ -11,12 +11,15 @@ import urllib.request
 
 import cores
 import measure
+import zookeeper
 from backups import back_up
 from changing import changing, replace_seconds
 from endurance import full_load
 from failover import hand_over, kill, leader_changes
 from handshakes import handshakes
+from held_locks import HELD_LOCKS
 from measure import Load
+from online_restore import online_restore
 from rewrite import rewrite
 from sharing import SHARING
 from slow_disk import BUSY_SLOW_DISK, SLOW_DISK
@@ -34,7 +37,7 @@ def options_of(arguments, seconds=None):
 
 def fill(members, arguments):
     options = ["--connections", "6", "--streams", "16"]
-    return Load(members, "fill", options_of(arguments) + options).result()
+    Load(members, "fill", options_of(arguments) + options).prepare()
 
 
 def plain(mode, *options):
@@ -52,9 +55,18 @@ def put_load(members, arguments, watched=None):
 def reads(_, members, arguments):
     """Beside as many exchanges of as many bytes over TCP, with nothing behind them."""
     result = plain("range")(_, members, arguments)
-    floor = measure.exchanges()
+    floor = measure.baseline("exchange")
     result["figures"] = {"exchanges over bare TCP, each/s": floor,
                          "rate / that": result["per_second"] / floor}
+    return result
+
+
+def lone_puts(_, members, arguments):
+    """Beside three processes that only replicate and sync as many bytes."""
+    result = plain("put", "--connections", "1")(_, members, arguments)
+    floor = measure.baseline("replicate")
+    result["figures"] = {"bare replicated writes, each/s": floor,
+                         "time / theirs": floor / max(result["per_second"], 1)}
     return result
 
 
@@ -90,7 +102,8 @@ def idle_watchers(_, members, arguments):
 
 def many_leases(_, members, arguments):
     """Memory of leases. The puts before fill the caches that have a fixed size."""
-    put_load(members, arguments)
+    if put_load(members, arguments)["errors"]:
+        raise measure.LoadFailed("the puts that fill the caches had errors")
     before = [measure.memory_mib(member)["RssAnon"] for member in members]
     result = Load(members, "grant", [
         "--leases", str(arguments.leases), "--seconds", str(arguments.limit),
@@ -204,7 +217,7 @@ def reseed(_, members, arguments):
     first while nobody writes, then beside a load."""
     Load(members, "fill", ["--keys", str(arguments.reseed_keys), "--connections", "6",
                            "--streams", "64", "--seconds", "1", "--warm-up", "0",
-                           "--value-size", str(arguments.value_size)]).result()
+                           "--value-size", str(arguments.value_size)]).prepare()
     put = list(RESEED_LOAD) + ["--keys", str(arguments.reseed_keys), "--value-size",
                                str(arguments.value_size), "--warm-up", "1", "--seconds"]
     time.sleep(2)
@@ -278,11 +291,13 @@ class Workload:
         self.baseline = baseline
 
     def runs_on(self, system):
+        if system == "zookeeper":
+            return self.name in zookeeper.WORKLOADS
         return self.system in (None, system) if system in ("kvd", "etcd") else self.released
 
 
 WORKLOADS = (
-    Workload("put, 1 at a time", plain("put", "--connections", "1")),
+    Workload("put, 1 at a time", lone_puts),
     Workload("put, 64 connections", plain("put")),
     Workload("put, 64 x 16", plain("put", "--streams", "16")),
     Workload("txn, 64 connections", plain("txn")),
@@ -298,6 +313,9 @@ WORKLOADS = (
     Workload("watch one key, 16 writers", plain(
         "watch", "--watchers", "1000", "--keys", "1", "--connections", "12", "--streams", "4",
         "--writers", "16")),
+    Workload("watch one key, 100 connections", plain(
+        "watch", "--watchers", "100", "--keys", "1", "--connections", "100", "--streams", "1",
+        "--writers", "1")),
     Workload("watch 10k keys, 64 writers", plain(
         "watch", "--watchers", "10000", "--keys", "10000", "--connections", "12", "--streams",
         "4", "--writers", "64")),
@@ -322,11 +340,14 @@ WORKLOADS = (
     Workload("reseed a member", reseed, fresh=True, system="kvd"),
     Workload("rewrite the database", rewrite, fresh=True, system="kvd"),
     Workload("back up and restore", backups, fresh=True, system="kvd"),
-    *(Workload("sharing: " + name, run, alone=True) for name, run in SHARING),
+    Workload("online restore", online_restore, alone=True, system="kvd"),
+    *(Workload("sharing: " + name, run, alone=True, released=name == "huge ranges")
+      for name, run in SHARING),
     Workload("full load", full_load, fresh=True, system="kvd"),
     *(Workload("target: " + name, run, **more) for name, run, more in TARGETS),
     *(Workload(name, run, **more) for name, run, more in cores.workloads()),
     *(Workload("storage: " + name, run, fresh=True, **more) for name, run, more in STORAGE),
+    *(Workload("storage: " + name, run, fresh=True, system="kvd") for name, run in HELD_LOCKS),
     *(Workload("storage: " + name, plain(*load), fresh=True, cluster="small", released=True)
       for name, load in (("small put, 1 at a time", ("put", "--connections", "1")),
                          ("small get, 64", ("range",)))),
