@@ -28,6 +28,7 @@ MARK = "--- block %d"
 IN_A_FOLDER = "```sh\nexport PATH=\"$PWD/build:$PATH\"; cd \"$(mktemp -d)\"\n```\n"
 # What differs from run to run. Counts are compared exactly.
 LOOSE = (
+    (r'(cluster_id|member_id)":"[1-9]\d*', r'\1":"ID'),  # decimal, so of any length
     (r"\b([0-9a-f]{16}|\d{17,20})\b", "ID"),
     (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\b", "TIME"),
     (r"\b\d+(\.\d+)?s\b", "SECONDS"),
@@ -292,8 +293,8 @@ class Tables(unittest.TestCase):
         self.same([row[0] for row in rows("docs/kvctl.md", "## Exit codes")], exit_codes())
 
     def test_events(self):
-        self.same([(row[0], level) for row in rows("docs/log-events.md")
-                   for level in row[1].split(", ")], events())
+        self.same([(name, level) for row in rows("docs/log-events.md")
+                   for name in row[0].split(", ") for level in row[1].split(", ")], events())
 
 
 class Generated(unittest.TestCase):

@@ -12,6 +12,7 @@ import unittest
 from xml.etree import ElementTree
 
 from support import ROOT
+from support.error_page import retry_classes
 import report
 import suites
 
@@ -48,7 +49,7 @@ class Errors(unittest.TestCase):
 
     def setUp(self):
         self.rows = rows(read("docs/errors.md"), "Message")
-        self.retry = {row[0]: row[2] for row in self.rows}
+        self.retry = retry_classes()
 
     def test_every_status_is_parsed(self):
         declared = re.findall(r"^API_STATUS\(", read("proto/api/status.def"), re.MULTILINE)
@@ -59,6 +60,7 @@ class Errors(unittest.TestCase):
                          sorted(statuses().values()))
 
     def test_every_row_has_a_retry_class(self):
+        self.assertEqual(set(self.retry), {row[0] for row in self.rows})
         self.assertEqual(set(self.retry.values()), RETRY_CLASSES)
 
     def test_what_libkvd_retries_is_documented_as_safe(self):
@@ -81,8 +83,8 @@ def own_rpcs():
     """The request and response types of the methods of package kvd.v1, by SERVICE/METHOD."""
     return {"%s/%s" % (service, method): types for text in own_files()
             for service, body in re.findall(r"^service (\w+) \{(.*?)^\}", text, re.M | re.S)
-            for method, *types in re.findall(r"^\s*rpc (\w+)\((.*?)\)\s+returns \((.*?)\)", body,
-                                             re.MULTILINE)}
+            for method, *types in re.findall(
+                r"^\s*rpc (\w+)\((.*?)\)\s+returns \((?:stream )?(.*?)\)", body, re.MULTILINE)}
 
 
 def code_words(text: str) -> set[str]:
@@ -107,17 +109,18 @@ class Api(unittest.TestCase):
         self.rpcs = sorted(own_rpcs())
         self.assertTrue(self.rpcs)
 
-    def test_every_rpc_has_a_row_with_its_json_path(self):
-        self.assertEqual(sorted((row[0], row[-1]) for row in rows(self.text, "RPC")),
-                         [(rpc, "/v3/kvd/" + rpc.lower()) for rpc in self.rpcs])
+    def test_every_rpc_has_a_row_with_its_permission(self):
+        self.assertEqual(sorted(rpc for row in rows(self.text, "RPC")
+                                for rpc in row[0].split(", ")), self.rpcs)
 
     def test_every_rpc_has_a_section(self):
         self.assertEqual(sorted(re.findall(r"^### (\w+/\w+)$", self.text, re.MULTILINE)), self.rpcs)
 
     def test_every_json_path_is_listed(self):
+        """Those of kvd.v1 follow a rule, for which the page has one example."""
         self.assertEqual(set(re.findall(r"`/v3/([\w/-]+)`", self.text)), set(
             re.findall(r'^PATH\("(.*?)"', read("node/gateway/paths.def"), re.MULTILINE) +
-            ["kvd/" + rpc.lower() for rpc in self.rpcs]))
+            ["kvd/lock/acquire"]))
 
     def test_every_method_that_the_server_offers_has_a_row(self) -> None:
         served = set(re.findall(r"^RPC_METHOD\(\w+, (\w+),", read("node/rpc/rpc.def"), re.M))
