@@ -5,6 +5,7 @@ same options and answers the same calls, so the tests can be held against it. Lo
 under build/cluster-tests/ until the next run of the same test, data only where it failed.
 """
 
+import contextlib
 import itertools
 import os
 import shutil
@@ -77,6 +78,22 @@ def eventually(what, condition, seconds=READY_SECONDS, pause=0.02):
         time.sleep(pause)
 
 
+def orphaned_backup_processes(sessions):
+    """The PIDs of the backup processes in these sessions whose member has exited. Reads only
+    /proc/PID/stat, because kvd hides its other files from users other than root."""
+    found = {}
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+        with contextlib.suppress(OSError):
+            if pid != os.getpid() and os.getsid(pid) in sessions:
+                with open("/proc/%d/stat" % pid, "rb") as file:
+                    start, _, rest = file.read().rpartition(b") ")
+                state, parent = rest.split()[:2]
+                if state != b"Z":
+                    found[pid] = start.partition(b"(")[2], int(parent)
+    return [pid for pid, (name, parent) in found.items()
+            if name in (b"kvd-backup", b"exe") and parent not in found]  # "exe" while it starts
+
+
 class Member:
     """One server process, its directory, its ports and a client for it."""
 
@@ -140,12 +157,21 @@ class Member:
         """SIGKILL: nothing is flushed, nobody is told."""
         if self.running():
             self.process.kill()
-        self.process.wait(READY_SECONDS)
+        self.wait_exit()
 
     def terminate(self, seconds=READY_SECONDS):
         """SIGTERM; returns the exit code."""
         self.process.terminate()
-        return self.process.wait(seconds)
+        return self.wait_exit(seconds)
+
+    def wait_exit(self, seconds=READY_SECONDS):
+        """Returns the exit code once the member's files no longer change. Its backup process
+        outlives it to archive the last entries, and writes to the data directory too."""
+        code = self.process.wait(seconds)
+        sessions = (os.getsid(0), self.process.pid)  # some wrappers start a session
+        eventually("the backup process of %s has exited" % self.name,
+                   lambda: not orphaned_backup_processes(sessions), pause=0.005)
+        return code
 
     def pause(self):
         os.kill(self.process.pid, signal.SIGSTOP)
@@ -156,8 +182,8 @@ class Member:
         self.paused = False
 
     def close(self, keep=False):
-        if self.running():
-            if self.paused:
+        if self.process is not None:
+            if self.paused and self.running():
                 self.resume()
             self.kill()
         self.client.close()

@@ -13,7 +13,6 @@ import glob
 import os
 import random
 import re
-import select
 import shutil
 import subprocess
 import time
@@ -27,27 +26,6 @@ State = collections.namedtuple("State", "keys parent revision")
 COUNTER = b"d/counter"
 MICROSECONDS = 10 ** 15  # 0.3.0 advances the revision past this
 FAST = {"--heartbeat-interval": "50", "--election-timeout": "500"}
-
-
-def wait_for_backup_processes(backups):
-    """They archive the last entries after their member has died."""
-    for lock in glob.glob(backups + "/*/LOCK"):
-        subprocess.run(["flock", "--timeout", "30", lock, "true"], check=True)
-
-
-def kill_with_backup_process(member):
-    """Waits for the process too, which may not have locked a backup directory yet."""
-    member.pause()
-    children = []
-    for path in glob.glob("/proc/%d/task/*/children" % member.process.pid):
-        with open(path, encoding="ascii") as file:
-            children += [os.pidfd_open(int(pid)) for pid in file.read().split()]
-    member.kill()
-    for child in children:
-        exited = select.poll()
-        exited.register(child, select.POLLIN)
-        assert exited.poll(30000), "the backup process is still running"
-        os.close(child)
 
 
 class Drill:
@@ -90,7 +68,6 @@ class Drill:
             for cluster in self.clusters:
                 cluster.close(keep=failed)
             for cluster in [] if failed else self.clusters:
-                wait_for_backup_processes(cluster.extra["--backup-dir"])
                 shutil.rmtree(cluster.folder)
 
     # ---- the model ----
@@ -127,8 +104,7 @@ class Drill:
 
     def stop_all(self):
         for member in self.primary.running():
-            kill_with_backup_process(member)
-        wait_for_backup_processes(self.backups)
+            member.kill()
 
     def past(self, revisions):
         """The option for a recovery whose data does not show that 0.3.0 advanced the revision."""
@@ -171,7 +147,7 @@ class Drill:
         """One member at a time, with an advance that members of both versions apply."""
         cluster = self.primary
         for member in cluster.members:
-            kill_with_backup_process(member)
+            member.kill()
             member.server = SERVER
             cluster.start(member)
             cluster.wait_ready()

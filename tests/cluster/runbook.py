@@ -29,7 +29,6 @@ from concurrent.futures import ThreadPoolExecutor
 import cluster
 import ports
 from client import etcdrpc, op_put
-from drill import wait_for_backup_processes
 from secure import KVCTL, SecureCluster, SecureMember
 
 KEYS = 10000
@@ -154,8 +153,6 @@ class Site(SecureCluster):
         if keep:
             print("--- the site's files are in " + self.folder, flush=True)
             return
-        for directory in [self.path("mnt/backup")] + [one.backup_dir for one in self.machines]:
-            wait_for_backup_processes(directory)
         shutil.rmtree(self.folder)
 
     def path(self, relative):
@@ -280,10 +277,8 @@ class Site(SecureCluster):
 
     def systemctl(self, command, machine):
         verb = re.fullmatch(r"systemctl (start|stop|restart) kvd", command)[1]
-        if verb != "start":
-            if machine.running():
-                assert machine.terminate() == 0
-            wait_for_backup_processes(machine.backup_dir)
+        if verb != "start" and machine.running():
+            assert machine.terminate() == 0
         if verb != "stop":
             self.start(machine)
 

@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """Scheduled backups, and the Raft log that is archived between them."""
 
+import fcntl
 import glob
 import os
+import pathlib
 import re
 import shutil
 import time
@@ -11,8 +13,7 @@ import unittest
 import kvctl
 import report
 import timing
-from cluster import ROOT, Cluster, eventually, is_kvd
-from drill import kill_with_backup_process, wait_for_backup_processes
+from cluster import READY_SECONDS, ROOT, Cluster, Member, eventually, is_kvd
 from support.archive import Writers, folder_of, reaches, restore, schedule, shown
 
 CUTS = ("backup-written=crash@2", "backup-write=error:ENOSPC@3", "backup-write=crash@4",
@@ -43,7 +44,7 @@ class Archive(unittest.TestCase):
                 eventually("%s has archived it" % member.name, lambda m=member: reaches(
                     folder_of(folder, m), last.header.revision))
             for member in cluster.members:
-                kill_with_backup_process(member)
+                member.kill()
             for goal, history in (("--to-revision=%d" % wanted.header.revision, wanted),
                                   (None, last)):
                 with Cluster("archive-restored") as other:
@@ -117,7 +118,6 @@ class Archive(unittest.TestCase):
             eventually("archiving resumes", lambda: reaches(folder, revision))
             eventually("recovery is reported", lambda: shown(member).startswith("[+]"))
             self.assertEqual(member.terminate(), 0)
-            wait_for_backup_processes(folder)
             shutil.rmtree(folder)
             os.mkdir(folder)
             cluster.start_and_wait()
@@ -131,8 +131,24 @@ class Archive(unittest.TestCase):
             time.sleep(0.5)
             began = time.monotonic()
             member.client.put(b"k", b"5")
-            self.assertEqual(member.terminate(), 0)
+            member.process.terminate()
+            self.assertEqual(member.process.wait(READY_SECONDS), 0)
             timing.limit("a put and stopping", time.monotonic() - began, 3)
+
+    def test_stopping_a_member_waits_for_its_backup_process(self):
+        """Tests copy and delete a member's files as soon as they have stopped it."""
+        for stop in (Member.kill, Member.terminate):
+            with Cluster("archive-outlives", size=1) as cluster:
+                slow = pathlib.Path(cluster.folder, "slow")
+                folder = schedule(cluster, pipe="if rm %s 2>&-; then sleep 2; fi; cat" % slow)
+                member = cluster.start_and_wait().members[0]
+                eventually("it has a backup", lambda m=member: "completed" in shown(m))
+                slow.touch()
+                member.client.put(b"k", b"1")
+                eventually("it is archiving", lambda s=slow: not s.exists())
+                stop(member)
+                with open(folder_of(folder, member) + "/LOCK", "rb") as lock:
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)  # raises while it is held
 
     def test_a_backup_has_the_priority_of_its_member(self):
         with Cluster("archive-priority", size=1) as cluster:
@@ -160,7 +176,7 @@ class Archive(unittest.TestCase):
                 eventually("all of it can be reached", lambda: reaches(folder, revision))
                 # The next backup process removes them, and has its own while it writes.
                 eventually("unfinished files are gone", lambda: not glob.glob(folder + "/*/*.part"))
-                kill_with_backup_process(member)
+                member.kill()
                 for path in glob.glob(folder + "/*/*.db"):
                     kvctl.must([member], "snapshot", "status", path)
                 shutil.rmtree(member.data_dir)

@@ -10,7 +10,6 @@ import unittest
 
 import kvctl
 from cluster import Cluster, Member, eventually
-from drill import wait_for_backup_processes
 from support import archive
 from support.volumes import main, may_mount
 
@@ -84,7 +83,6 @@ class BackupSpace(unittest.TestCase):
     def stop(self) -> None:
         """A restore needs files that are no longer being deleted or merged."""
         self.assertEqual(self.member.terminate(), 0)
-        wait_for_backup_processes(self.backups)
 
     def restore(self, *options: str) -> tuple[int, str, int]:
         """Returns the exit code, stderr and the number of restored keys."""

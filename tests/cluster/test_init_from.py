@@ -16,7 +16,6 @@ from typing import Any, Optional
 
 import report
 from cluster import SERVER, Cluster, eventually, is_kvd
-from drill import wait_for_backup_processes
 from secure import read
 from support.logins import WAIT
 from support.managed import (SECONDS, ManagedCluster, ManagedMember, Result, User, files, killed,
@@ -27,8 +26,6 @@ from support.managed_runbook import is_archived
 def stop(*members: ManagedMember) -> None:
     for member in members:
         member.kill()
-    for member in members:
-        wait_for_backup_processes(member.backup_dir)
 
 
 def copy(directory: str, suffix: str = ".copy") -> str:

@@ -40,7 +40,7 @@ def remove(cluster: ManagedCluster, member: ManagedMember, through: ManagedMembe
         return gone not in member_ids(through)
 
     eventually("%s is removed" % member.name, is_removed)
-    member.process.wait(EXIT_SECONDS)
+    member.wait_exit(EXIT_SECONDS)
     assert "member-dismissed" in member.log_text(), member.log_tail()
     cluster.wait_writable(through)
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import report
 from cluster import eventually, is_kvd
-from drill import wait_for_backup_processes
 from secure import KVCTL, read
 from support.logins import WAIT, shorten
 from support.managed import ManagedCluster, ManagedMember, Result, User
@@ -166,7 +165,6 @@ class ManagedRemedies(unittest.TestCase):
             return sum(line.startswith(start) and text in line for line in host.errors)
 
         m1.kill()
-        wait_for_backup_processes(m1.backup_dir)
         m1.set_up("init", "--from", backup)
         cluster.start(m1)
         eventually("the reason", lambda: count("Cannot reconnect", "kvctl login"))
@@ -179,7 +177,6 @@ class ManagedRemedies(unittest.TestCase):
         user.kvctl("login", cluster.invite("--user", "root"))
         eventually("it is back", lambda: count("debug", ": connected") > connections)
         m1.kill()
-        wait_for_backup_processes(m1.backup_dir)
         shutil.rmtree(m1.dir)
         m1.set_up("init", "--from", backup)
         cluster.start(m1)

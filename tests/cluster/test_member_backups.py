@@ -103,10 +103,8 @@ class Case(unittest.TestCase):
         self.cluster.start_and_wait()
 
     def stop(self) -> None:
-        processes = [pid for one in self.cluster.members for pid in archive.children(one)]
         for member in self.cluster.members:
             member.kill()
-        eventually("the backup processes exit", lambda: all(map(has_exited, processes)), SECONDS)
 
     def end_merging(self) -> None:
         """A member rewrites its latest 4 MiB of archive from memory, which would repair files."""

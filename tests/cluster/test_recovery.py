@@ -12,7 +12,6 @@ import unittest
 import kvctl
 import report
 from cluster import Cluster, eventually, is_kvd
-from drill import wait_for_backup_processes
 from support.archive import folder_of, listed, reaches, restore, schedule, shown
 
 
@@ -34,7 +33,6 @@ def start_with_backups(cluster):
 def stop(cluster):
     for member in cluster.running():
         member.terminate()
-    wait_for_backup_processes(cluster.extra["--backup-dir"])
 
 
 def damage(path):

@@ -17,7 +17,6 @@ import unittest
 import report
 import runbook
 from cluster import eventually, is_kvd
-from drill import wait_for_backup_processes
 from runbook import KEYS, covers
 from support.managed import SECONDS, User
 from support.managed_runbook import ManagedSite, console_commands
@@ -57,8 +56,6 @@ def roll_back(member):
 def lose_all(site):
     for member in site.members:
         member.kill()
-        wait_for_backup_processes(member.backup_dir)
-    wait_for_backup_processes(site.path("mnt/backup"))
 
 
 def restart(site, member, settings):
@@ -475,7 +472,6 @@ class Disasters(unittest.TestCase):
             for member in site.members:
                 member.kill()
             for member in site.members:
-                wait_for_backup_processes(member.backup_dir)
                 shutil.rmtree(member.data_dir)
             starts = [len(member.log_text()) for member in site.members]
             site.start()

@@ -22,7 +22,6 @@ from typing import Iterator, Optional
 import report
 import secure
 from cluster import ROOT, SERVER, eventually, is_kvd
-from drill import wait_for_backup_processes
 from support.managed import (BREAKABLE, RENAMES, SECONDS, ManagedCluster, ManagedMember, Result,
                              User, files, killed, run, tokens_in, traced)
 from support.process import Running
@@ -37,7 +36,6 @@ def names(members: ManagedCluster) -> list[str]:
 
 def lose_data(member: ManagedMember) -> None:
     member.kill()
-    wait_for_backup_processes(member.backup_dir)
     shutil.rmtree(member.data_dir)
 
 

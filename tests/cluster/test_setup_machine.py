@@ -18,7 +18,6 @@ from typing import Iterator
 import names
 import report
 from cluster import ROOT, SERVER, environment, eventually, is_kvd
-from drill import wait_for_backup_processes
 from secure import KVCTL
 from support.managed import ManagedCluster, ManagedMember, Result, User, files, run, tokens_in
 
@@ -185,7 +184,8 @@ class Packaged(unittest.TestCase):
             os.kill(pid, signal.SIGKILL)
             eventually("it releases its ports", lambda: not run(
                 ["ss", "-Hltn", "sport = 2379 or sport = 2380"], self.environment).stdout)
-            wait_for_backup_processes("/var/backups/kvd")
+            for lock in pathlib.Path("/var/backups/kvd").glob("*/LOCK"):  # of its backup process
+                run(["flock", "--timeout", "30", str(lock), "true"], self.environment)
 
     def command(self, *words: str, check: bool = True) -> Result:
         return run(list(words), self.environment, check)

@@ -20,7 +20,6 @@ from typing import Any, Optional
 
 from client import etcdrpc
 from cluster import ROOT, eventually
-from drill import wait_for_backup_processes
 from secure import KVCTL
 from support.managed import SECONDS, ManagedCluster, ManagedMember, Result, User, run
 from support.process import Running
@@ -100,7 +99,8 @@ class ManagedSite(ManagedCluster):
     def stop(self, member: ManagedMember) -> None:
         if member.running():
             assert member.terminate() == 0
-        wait_for_backup_processes(member.backup_dir)
+        elif member.process is not None:
+            member.wait_exit()
 
     def set_up(self, member: ManagedMember, arguments: list[str]) -> Result:
         """A member with data keeps running during the checks, as under systemd."""
