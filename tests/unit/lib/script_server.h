@@ -22,6 +22,12 @@
 
 #define SCRIPT_IDS 8
 
+#define AWAIT(condition)                                                                 \
+    for (int pauses = 0; !(condition); pauses++) {                                       \
+        cr_assert_lt(pauses, 30000, "never true: %s", #condition);                       \
+        usleep(1000);                                                                    \
+    }
+
 enum script_act {
     SCRIPT_ANSWER,          /* an empty message and OK */
     SCRIPT_STATUS,          /* code and text */

@@ -394,9 +394,7 @@ Test(client, a_connection_that_died_between_calls_is_replaced_before_a_write)
     client = client_of(a.port, 0);
 
     cr_assert_eq(put(client), 0);
-    for (int i = 0; i < 20000 && a.n_closed == 0; i++) {
-        usleep(1000);
-    }
+    AWAIT(a.n_closed > 0);
     cr_assert_eq(put(client), 0);
 
     cr_assert_eq(a.n_calls, 2);
@@ -503,10 +501,7 @@ static void *cancel_soon(void *arg)
 {
     struct canceling *it = arg;
 
-    for (int i = 0; i < 20000 && __atomic_load_n(&a.n_calls, __ATOMIC_RELAXED) == 0;
-         i++) {
-        usleep(1000);
-    }
+    AWAIT(__atomic_load_n(&a.n_calls, __ATOMIC_RELAXED) > 0);
     atomic_store(&it->canceled, true);
     client_cancel(it->client);
     return NULL;

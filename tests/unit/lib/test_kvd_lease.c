@@ -18,12 +18,6 @@
 #define OVERDUE_MS  333  /* a sixth of the TTL */
 #define USABLE_MS   1600 /* the TTL without the margin, which is a fifth of it */
 
-#define AWAIT(condition)                                                                 \
-    for (int pauses = 0; !(condition); pauses++) {                                       \
-        cr_assert_lt(pauses, 30000, "never true: %s", #condition);                       \
-        usleep(1000);                                                                    \
-    }
-
 static struct script_server a, b;
 static struct kvd_client *client;
 static struct kvd_error err;

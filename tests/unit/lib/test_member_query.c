@@ -83,9 +83,7 @@ static int read_when_it_is_gone(bool fixed, struct err *err)
     cr_assert_eq(client_open(&options, &client, NULL), 0);
     cr_assert_eq(get(client, err), 0);
     nanosleep(&(struct timespec){LEARNED_MS / 1000, LEARNED_MS % 1000 * 1000000}, NULL);
-    for (int i = 0; i < 20000 && !fixed && atomic_load(&n_lists) == 0; i++) {
-        usleep(1000);
-    }
+    AWAIT(fixed || atomic_load(&n_lists) > 0);
     cr_assert_eq(get(client, err), 0);
     cr_assert_eq(b.n_connections, 0, "the given server is there");
 
