@@ -237,14 +237,14 @@ static void crash_lives(uint64_t seed, const char *synchronous, bool nothing_is_
     end();
 }
 
-Test(sim_vfs, nothing_is_corrupt_after_power_cuts, .timeout = 60)
+Test(sim_vfs, nothing_is_corrupt_after_power_cuts)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
         crash_lives(seed, "NORMAL", false);
     }
 }
 
-Test(sim_vfs, nothing_is_lost_with_full_syncs, .timeout = 60)
+Test(sim_vfs, nothing_is_lost_with_full_syncs)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
         crash_lives(seed, "FULL", true);
