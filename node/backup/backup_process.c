@@ -729,9 +729,27 @@ static void on_alarm(int number)
 static void limit_shutdown(struct process *process)
 {
     if (process->stopping) {
-        signal(SIGALRM, on_alarm);
         alarm(END_SECONDS);
     }
+}
+
+static volatile sig_atomic_t member_pid;
+
+/* The kernel also sends the signal when only the thread that started us exits. */
+static void on_parent_exit(int number)
+{
+    if (getppid() != member_pid) {
+        alarm(END_SECONDS);
+    }
+}
+
+/* A step that already hangs never gets to limit_shutdown. */
+static void limit_steps_after_exit(void)
+{
+    member_pid = getppid();
+    signal(SIGALRM, on_alarm);
+    signal(SIGUSR1, on_parent_exit);
+    prctl(PR_SET_PDEATHSIG, SIGUSR1);
 }
 
 /* Abandons a running backup. The child may hang, so it is killed instead of awaited. */
@@ -759,6 +777,7 @@ int backup_process_run(void)
     signal(SIGTERM, SIG_IGN); /* outlive the member, to archive its last entries */
     signal(SIGINT, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* a reload may be sent to the whole service */
+    limit_steps_after_exit();
     log_setup(setup->log_level, setup->log_format);
     (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
     process->disk = disk_posix();

@@ -135,20 +135,22 @@ class Archive(unittest.TestCase):
             self.assertEqual(member.process.wait(READY_SECONDS), 0)
             timing.limit("a put and stopping", time.monotonic() - began, 3)
 
-    def test_stopping_a_member_waits_for_its_backup_process(self):
-        """Tests copy and delete a member's files as soon as they have stopped it."""
+    def test_a_hanging_pipe_does_not_keep_the_backup_process_alive(self):
         for stop in (Member.kill, Member.terminate):
-            with Cluster("archive-outlives", size=1) as cluster:
-                slow = pathlib.Path(cluster.folder, "slow")
-                folder = schedule(cluster, pipe="if rm %s 2>&-; then sleep 2; fi; cat" % slow)
+            with Cluster("archive-hangs", size=1) as cluster:
+                hangs = pathlib.Path(cluster.folder, "hangs")
+                folder = schedule(cluster, pipe="if rm %s 2>&-; then sleep 120; fi; cat" % hangs)
                 member = cluster.start_and_wait().members[0]
                 eventually("it has a backup", lambda m=member: "completed" in shown(m))
-                slow.touch()
-                member.client.put(b"k", b"1")
-                eventually("it is archiving", lambda s=slow: not s.exists())
+                hangs.touch()
+                revision = member.client.put(b"k", b"1")
+                eventually("the pipe hangs", lambda h=hangs: not h.exists())
                 stop(member)
+                # Tests copy and delete a member's files as soon as they have stopped it.
                 with open(folder_of(folder, member) + "/LOCK", "rb") as lock:
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)  # raises while it is held
+                cluster.start_and_wait()
+                eventually("archiving resumes", lambda f=folder, r=revision: reaches(f, r))
 
     def test_a_backup_has_the_priority_of_its_member(self):
         with Cluster("archive-priority", size=1) as cluster:
