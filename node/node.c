@@ -464,10 +464,10 @@ static int find_members(struct node *node, struct err *err)
     if (rc != ERR_NOT_FOUND) {
         return rc;
     }
-    node->joins = config->rejoin || !config->cluster_new || node->trust.peers != NULL;
-    if (node->joins && config->force_new_cluster) {
+    if (config->force_new_cluster) {
         return force_new_cluster_no_data(config->data_dir, err);
     }
+    node->joins = config->rejoin || !config->cluster_new || node->trust.peers != NULL;
     if (node->joins) {
         return rejoin_check_config(node, err);
     }

@@ -31,40 +31,45 @@ int force_new_cluster_no_data(const char *dir, struct err *err)
                    dir);
 }
 
-/* Without MEMBERS, a start checks the cluster ID against --initial-cluster, which a
- * random ID never matches. */
-static int ensure_member_list(const struct node *node, struct err *err)
-{
-    char text[SMALLFILE_MAX];
-
-    if (roster_exists(node->env->disk, node->dir.path)) {
-        return 0;
-    }
-    roster_render(&node->members, text);
-    return atomic_file_replace(node->env->disk, node->dir.path, "MEMBERS", text, err);
-}
-
 int force_new_cluster_begin(struct node *node, struct err *err)
 {
-    int rc;
-
     if (!node->dir.identity.complete) {
         return force_new_cluster_no_data(node->dir.path, err);
     }
-    rc = ensure_member_list(node, err);
+    drop_other_members(node);
+    return 0;
+}
+
+/* Without MEMBERS, a start checks the cluster ID against --initial-cluster, which a
+ * random ID never matches. Saves the list that this start found. */
+static int ensure_member_list(const struct node *node, struct err *err)
+{
+    struct disk *disk = node->env->disk;
+    struct membership members = {0};
+    char text[SMALLFILE_MAX];
+    int rc;
+
+    if (roster_exists(disk, node->dir.path)) {
+        return 0;
+    }
+    rc = roster_load(&members, &node->dir.identity, node->config, disk, err);
     if (rc != 0) {
         return rc;
     }
-    drop_other_members(node);
-    return 0;
+    roster_render(&members, text);
+    membership_close(&members);
+    return atomic_file_replace(disk, node->dir.path, "MEMBERS", text, err);
 }
 
 int force_new_cluster_commit(struct node *node, struct err *err)
 {
     struct identity *identity = &node->dir.identity;
     uint64_t old_id = identity->cluster_id;
-    int rc;
+    int rc = ensure_member_list(node, err);
 
+    if (rc != 0) {
+        return rc;
+    }
     do {
         identity->cluster_id = env_random_u64(node->env);
     } while (identity->cluster_id == 0 || identity->cluster_id == old_id);

@@ -21,16 +21,15 @@ struct node;
 /* Returns the error for a directory that cannot be converted because it is empty. */
 int force_new_cluster_no_data(const char *dir, struct err *err);
 
-/* Call once the data directory is open. Writes MEMBERS if it is missing, and no
- * other file. */
+/* Call once the data directory is open. Writes no file. */
 int force_new_cluster_begin(struct node *node, struct err *err);
 
 /* Call once the database is open. Builds the command to append to the Raft log, which
  * must not be open yet. Fails if that log removes this member. */
 int force_new_cluster_command(const struct node *node, struct buf *out, struct err *err);
 
-/* Stores the new cluster ID. Call once the Raft log is open, and before its first turn,
- * which writes the new entries. */
+/* Stores the new cluster ID, and MEMBERS if it is missing. Call once the Raft log is
+ * open, and before its first turn, which writes the new entries. */
 int force_new_cluster_commit(struct node *node, struct err *err);
 
 #endif

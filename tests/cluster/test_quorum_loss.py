@@ -192,6 +192,19 @@ class QuorumLoss(unittest.TestCase):
             forced = force(cluster, cluster.members[0])
             self.assertNotEqual(forced.returncode, 0)
             self.assertIn("has no data", forced.stderr)
+            self.assertEqual(glob.glob(cluster.members[0].data_dir + "/*"), [])
+
+    def test_a_refusal_saves_no_guessed_member_list(self):
+        with Cluster("lost-refused", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            self.assertEqual(member.terminate(), 0)
+            member_list = pathlib.Path(member.data_dir, "MEMBERS")
+            member_list.unlink(missing_ok=True)
+            pathlib.Path(member.data_dir, "vote").write_bytes(b"damaged")
+            forced = force(cluster, member)
+            self.assertEqual(forced.returncode, 1)
+            self.assertIn("vote", forced.stderr.splitlines()[-1])
+            self.assertFalse(member_list.exists())
 
 
 if __name__ == "__main__":
