@@ -13,6 +13,9 @@
 #include "raftlog/link.h"
 
 #define ANSWER_MS 5000
+#define NAMES_MAX 128
+#define OVERRIDE                                                                         \
+    "To create a second, independent cluster on purpose, add --ignore-live-quorum"
 
 struct request {
     struct quorum_probe *probe;
@@ -28,7 +31,7 @@ struct quorum_probe {
     const struct membership *members;
     struct peer_trust trust;
     uint64_t deadline_ms;
-    bool running[LIMIT_MEMBERS]; /* by position in members */
+    uint64_t clusters[LIMIT_MEMBERS]; /* by position in members; 0: no answer */
     struct request requests[LIMIT_MEMBERS * 2 * CONFIG_URLS_MAX];
     size_t n_requests;
 };
@@ -105,8 +108,10 @@ static bool read_answer(struct quorum_probe *probe, struct request *request)
     for (size_t i = 0; answered && i < members->n; i++) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
-        probe->running[i] |= hello->cluster_id == members->cluster_id &&
-                             hello->from == members->items[i].id;
+        if (hello->from == members->items[i].id &&
+            probe->clusters[i] != members->cluster_id) {
+            probe->clusters[i] = hello->cluster_id;
+        }
     }
     arena_close(&arena);
     return answered;
@@ -162,33 +167,54 @@ bool quorum_probe_continue(struct quorum_probe *probe, uint64_t now_ms)
     return done;
 }
 
-int quorum_probe_result(const struct quorum_probe *probe, struct err *err)
+/* Whether the voters that answered as members of this cluster ID form a quorum. This
+ * member votes only under its own ID. */
+static bool has_quorum(const struct quorum_probe *probe, uint64_t cluster,
+                       char names[NAMES_MAX])
 {
     const struct membership *members = probe->members;
-    char names[128] = "";
     size_t others = 0;
     size_t own_vote = 0;
 
+    names[0] = '\0';
     for (size_t i = 0; i < members->n; i++) {
         const struct member *member = &members->items[i];
         size_t len = strlen(names);
 
         if (member->id == members->self) {
-            own_vote = !member->learner;
-        } else if (probe->running[i] && !member->learner) {
-            (void)snprintf(names + len, sizeof(names) - len, "%s%s",
-                           others++ > 0 ? ", " : "", member->name);
+            own_vote = !member->learner && cluster == members->cluster_id;
+        } else if (probe->clusters[i] == cluster && !member->learner) {
+            (void)snprintf(names + len, NAMES_MAX - len, "%s%s", others++ > 0 ? ", " : "",
+                           member->name);
         }
     }
-    if (others == 0 || others + own_vote < membership_quorum(members)) {
-        return 0;
+    return others > 0 && others + own_vote >= membership_quorum(members);
+}
+
+int quorum_probe_result(const struct quorum_probe *probe, struct err *err)
+{
+    const struct membership *members = probe->members;
+    char names[NAMES_MAX];
+
+    if (has_quorum(probe, members->cluster_id, names)) {
+        return err_set(err, ERR_REFUSED,
+                       "--force-new-cluster: the quorum is not lost, because other "
+                       "voters are running (%s); nothing was changed. Start this member "
+                       "without --force-new-cluster. " OVERRIDE,
+                       names);
     }
-    return err_set(err, ERR_REFUSED,
-                   "--force-new-cluster: the quorum is not lost, because other voters "
-                   "are running (%s); nothing was changed. Start this member without "
-                   "--force-new-cluster. To create a second, independent cluster on "
-                   "purpose, add --ignore-live-quorum",
-                   names);
+    /* An interrupted conversion has already replaced this member's cluster ID. */
+    for (size_t i = 0; i < members->n; i++) {
+        if (probe->clusters[i] != 0 && has_quorum(probe, probe->clusters[i], names)) {
+            return err_set(err, ERR_REFUSED,
+                           "--force-new-cluster: the other voters (%s) have a quorum "
+                           "under another cluster ID, as after an interrupted conversion "
+                           "or a restore; nothing was changed. Move this member's data "
+                           "aside and start it with --rejoin. " OVERRIDE,
+                           names);
+        }
+    }
+    return 0;
 }
 
 void quorum_probe_free(struct quorum_probe *probe)

@@ -25,7 +25,8 @@ struct quorum_probe *quorum_probe_new(struct env *env, const struct config *conf
 /* Returns true once every request has been answered, has failed or has timed out. */
 bool quorum_probe_continue(struct quorum_probe *probe, uint64_t now_ms);
 
-/* Returns ERR_REFUSED if the voters that answered form a quorum with this member. */
+/* Returns ERR_REFUSED if the voters that answered form a quorum with this member, or
+ * without it under another cluster ID. */
 int quorum_probe_result(const struct quorum_probe *probe, struct err *err);
 
 void quorum_probe_free(struct quorum_probe *probe);

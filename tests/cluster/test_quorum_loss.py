@@ -187,6 +187,37 @@ class QuorumLoss(unittest.TestCase):
             cluster.start(member)
             self.assertGreater(cluster.wait_writable(member), 10 ** 9)
 
+    def test_an_interrupted_conversion_is_not_repeated_beside_a_quorum(self):
+        with Breakable("lost-returned") as cluster:
+            member, second, third = cluster.start_and_wait().members
+            eventually("the member list is saved", pathlib.Path(member.data_dir, "MEMBERS").exists)
+            for each in cluster.members:
+                each.kill()
+            cluster.arm(member, "log-written=crash@1")
+            member.start({**cluster.options_of(member), "--force-new-cluster": None})
+            self.assertNotEqual(member.wait_exit(60), 0)
+            self.assertIn("cluster-forced", member.log_text())
+            cluster.arm(member, "")
+            shutil.copytree(member.data_dir, member.data_dir + ".interrupted")
+            cluster.start(second, third)
+            cluster.wait_writable(second)
+
+            refused = force(cluster, member)
+            self.assertEqual(refused.returncode, 1, refused.stderr[-2000:])
+            self.assertRegex(refused.stderr, "have a quorum under another cluster ID.*--rejoin")
+            shutil.rmtree(member.data_dir)
+            member.start({**cluster.options_of(member), "--rejoin": None})
+            cluster.wait_ready(member, seconds=60)
+            self.assertEqual(member.client.get(b"writable").value, b"yes")
+
+            # One of the others cannot form a quorum with the converted member.
+            member.kill()
+            third.kill()
+            shutil.rmtree(member.data_dir)
+            os.rename(member.data_dir + ".interrupted", member.data_dir)
+            forced = force(cluster, member)
+            self.assertEqual(forced.returncode, 0, forced.stderr[-2000:])
+
     def test_an_empty_directory_creates_no_cluster(self):
         with Cluster("lost-all", size=1) as cluster:
             forced = force(cluster, cluster.members[0])
