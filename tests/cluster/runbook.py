@@ -153,7 +153,7 @@ class Site(SecureCluster):
         if keep:
             print("--- the site's files are in " + self.folder, flush=True)
             return
-        shutil.rmtree(self.folder)
+        shutil.rmtree(self.folder, ignore_errors=True)  # a --backup-sync command may still write
 
     def path(self, relative):
         return os.path.join(self.folder, relative)

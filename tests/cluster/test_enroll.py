@@ -372,7 +372,11 @@ class OneMember(Base):
         paths = [os.path.join(folder, name) for folder, _, names in os.walk(self.first.data_dir)
                  for name in names]
         for path in paths + [self.first.log_path, audit_path]:
-            content = read(path)
+            try:
+                content = read(path)
+            except FileNotFoundError:
+                self.assertIn(path, paths)  # the running member renames its temporary files
+                continue
             for needle in (secret, secret.hex().encode(), reply.join.ca_key.splitlines()[2]):
                 self.assertNotIn(needle, content, path)
 

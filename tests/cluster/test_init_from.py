@@ -62,8 +62,7 @@ class Case(unittest.TestCase):
         """Nothing may change but what a running member writes."""
         def state() -> dict[str, bytes]:
             changing = ("data/", "backups/", "audit.log") if member.running() else ()
-            return {name: content for name, content in files(member.dir).items()
-                    if not name.startswith(changing)}
+            return files(member.dir, without=changing)
 
         before = state()
         result = member.set_up(*arguments, check=False)

@@ -170,6 +170,8 @@ class Membership(unittest.TestCase):
         site.check(*site.members)
         ahead = site.followers()[0]
         m1, m2 = (member for member in site.members if member is not ahead)
+        for member in (m1, m2):  # a pause does not stop the backup process
+            eventually("its first backup", lambda m=member: "backup-made" in m.log_text(), 90)
         for member in (m1, m2):
             member.pause()
         for member in (m1, m2):

@@ -257,6 +257,7 @@ class Packaged(unittest.TestCase):
             self.assertIn("is running at", self.command("kvd", "init", *options).stdout)
             self.assertEqual(self.verbs(), ["stop", "enable", "start"])
             self.assertEqual(self.command("kvctl", "get", "key").stdout, "key\nvalue\n")
+        self.stop()
         self.assertEqual({path.stat().st_uid for path in pathlib.Path("/var/lib").glob("kvd*/*")},
                          {pwd.getpwnam("nobody").pw_uid})
 

@@ -260,9 +260,12 @@ class ManagedCluster(cluster.Cluster):
         return user
 
 
-def files(directory: str) -> dict[str, bytes]:
-    return {str(path.relative_to(directory)): path.read_bytes()
-            for path in pathlib.Path(directory).rglob("*") if path.is_file()}
+def files(directory: str, without: tuple[str, ...] = ()) -> dict[str, bytes]:
+    """The content by relative path. Paths that begin with one of `without` are not read."""
+    paths = {os.path.relpath(os.path.join(folder, name), directory): pathlib.Path(folder, name)
+             for folder, _, names in os.walk(directory) for name in names}
+    return {name: path.read_bytes() for name, path in paths.items()
+            if not name.startswith(without) and path.is_file()}
 
 
 def traced(member: ManagedMember, options: list[str], *arguments: str) -> Result:
