@@ -341,10 +341,21 @@ void members_begin(struct node *node)
     add_hints(node);
 }
 
+/* Until the entries of --force-new-cluster are durable, MEMBERS must keep the old voters:
+ * after a crash, the repeated command asks them whether they have a quorum. A sole voter
+ * counts those entries as committed at once, but applies them only once stored. */
+static bool is_converting(const struct node *node)
+{
+    return node->config->force_new_cluster &&
+           raftlog_configuration(node->log)->index > kv_applied_index(node->kv);
+}
+
 void members_turn(struct node *node, uint64_t now_ms)
 {
     refresh(node);
-    roster_turn(&node->members_view.roster, now_ms);
+    if (!is_converting(node)) {
+        roster_turn(&node->members_view.roster, now_ms);
+    }
     if (members_dismissed(node, node->members.self)) {
         members_leave(node);
     }

@@ -208,8 +208,8 @@ int quorum_probe_result(const struct quorum_probe *probe, struct err *err)
         if (probe->clusters[i] != 0 && has_quorum(probe, probe->clusters[i], names)) {
             return err_set(err, ERR_REFUSED,
                            "--force-new-cluster: the other voters (%s) have a quorum "
-                           "under another cluster ID, as after an interrupted conversion "
-                           "or a restore; nothing was changed. Move this member's data "
+                           "under another cluster ID, as after an interrupted "
+                           "conversion; nothing was changed. Move this member's data "
                            "aside and start it with --rejoin. " OVERRIDE,
                            names);
         }

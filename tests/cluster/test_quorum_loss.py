@@ -193,7 +193,8 @@ class QuorumLoss(unittest.TestCase):
             eventually("the member list is saved", pathlib.Path(member.data_dir, "MEMBERS").exists)
             for each in cluster.members:
                 each.kill()
-            cluster.arm(member, "log-written=crash@1")
+            # The delay gives the member time to replace its member list too early.
+            cluster.arm(member, "log-write=delay:300;log-written=crash@1")
             member.start({**cluster.options_of(member), "--force-new-cluster": None})
             self.assertNotEqual(member.wait_exit(60), 0)
             self.assertIn("cluster-forced", member.log_text())
