@@ -39,6 +39,7 @@
 #include "node/backup/backup_prune.h"
 #include "node/backup/backup_schedule.h"
 #include "node/backup/backup_series.h"
+#include "node/backup/backup_shutdown.h"
 #include "node/backup/backup_space.h"
 #include "node/backup/backup_sync.h"
 #include "node/datadir/atomic_file.h"
@@ -52,7 +53,6 @@
 #define RETRY_MIN   1000
 #define RETRY_MAX   600000
 #define MADE_FILE   "BACKUPS" /* in the data directory: the backup directory's path */
-#define END_SECONDS 5
 #define IO_PRIORITY (2 << 13 | 7) /* ioprio_set: the lowest best-effort level */
 
 /* The child's result, in shared memory. */
@@ -719,47 +719,6 @@ bool backup_process_is(int argc, char **argv)
     return argc > 0 && strcmp(argv[0], BACKUP_PROCESS) == 0;
 }
 
-/* Kills this process and all that it started, which form a process group. */
-static void on_alarm(int number)
-{
-    kill(0, SIGKILL);
-}
-
-/* Allows END_SECONDS to archive the last entries, in case the directory hangs. */
-static void limit_shutdown(struct process *process)
-{
-    if (process->stopping) {
-        alarm(END_SECONDS);
-    }
-}
-
-static volatile sig_atomic_t member_pid;
-
-/* The kernel also sends the signal when only the thread that started us exits. */
-static void on_parent_exit(int number)
-{
-    if (getppid() != member_pid) {
-        alarm(END_SECONDS);
-    }
-}
-
-/* A step that already hangs never gets to limit_shutdown. */
-static void limit_steps_after_exit(void)
-{
-    member_pid = getppid();
-    signal(SIGALRM, on_alarm);
-    signal(SIGUSR1, on_parent_exit);
-    prctl(PR_SET_PDEATHSIG, SIGUSR1);
-}
-
-/* Abandons a running backup. The child may hang, so it is killed instead of awaited. */
-static void stop_child(const struct process *process)
-{
-    if (process->child != 0) {
-        on_alarm(SIGALRM);
-    }
-}
-
 int backup_process_run(void)
 {
     struct process *process = mem_zero(sizeof(*process));
@@ -777,7 +736,7 @@ int backup_process_run(void)
     signal(SIGTERM, SIG_IGN); /* outlive the member, to archive its last entries */
     signal(SIGINT, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* a reload may be sent to the whole service */
-    limit_steps_after_exit();
+    backup_shutdown_prepare();
     log_setup(setup->log_level, setup->log_format);
     (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
     process->disk = disk_posix();
@@ -793,7 +752,9 @@ int backup_process_run(void)
     CHECK(process->outcome != MAP_FAILED);
     while (!process->stopping) {
         receive_orders(process, process->report.wants != 0 ? 100 : STEP_MS / 2);
-        limit_shutdown(process);
+        if (process->stopping) {
+            backup_shutdown_begin();
+        }
         process->space.now_ms = clock_ms(CLOCK_MONOTONIC);
         step(process);
         release_space(process);
@@ -803,7 +764,9 @@ int backup_process_run(void)
         backup_coverage_refresh(news, process->folder, setup->pipe_back);
         send_report(process);
     }
-    stop_child(process);
+    if (process->child != 0) { /* it may hang, so it is killed instead of awaited */
+        backup_shutdown_now();
+    }
     close_folder(process);
     munmap(process->outcome, sizeof(*process->outcome));
     free(process->folder);
