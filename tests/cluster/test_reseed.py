@@ -73,7 +73,6 @@ class Reseed(unittest.TestCase):
         self.assertEqual([member.metric("kvd_diverged") for member in cluster.members], [0, 0, 0])
         told = events(bad, "state-outvoted")
         self.assertEqual(len(told), 1, bad.log_tail())
-        self.assertRegex(told[0]["first_revisions"], r"^\d+")
         eventually("its own is kept",
                    lambda: len(glob.glob(os.path.join(bad.data_dir, "differs-*.db"))) == 1)
         self.assertGreaterEqual(kept_index(bad), told[0]["index"])
@@ -91,6 +90,23 @@ class Reseed(unittest.TestCase):
         with Breakable("reseed-leader") as cluster:
             cluster.start_and_wait()
             self.check_reseed(cluster, cluster.leader())
+
+    def test_the_log_names_the_first_revision_that_differs(self):
+        """The search covers only the member's own revisions, so others must follow the lost entry
+        before the members compare their states. A member that catches up ensures that."""
+        with Breakable("reseed-revisions") as cluster:
+            good = cluster.start_and_wait().leader()
+            bad = cluster.followers()[0]
+            self.assertEqual(bad.terminate(), 0)
+            revisions = [cluster.wait_writable(good, b"%d" % number) for number in range(40)]
+            cluster.wait_equal()
+            cluster.arm(bad, "apply-lose=error:EIO@20")
+            cluster.start(bad)
+            told, = eventually("it is outvoted", lambda: events(bad, "state-outvoted"),
+                               RESEED_SECONDS)
+            self.assertRegex(told["first_revisions"], r"^\d+")
+            first = int(told["first_revisions"].split()[0])
+            self.assertIn(first, range(2, revisions[19] + 1))
 
     def test_the_diverged_database_survives_a_crash_during_the_repair(self):
         with Breakable("reseed-crash") as cluster:
