@@ -51,10 +51,12 @@ func (m *member) disconnect() {
 // members goes in rounds of all configured endpoints and then one discovered member, because
 // discovered addresses may be unreachable from here and must not use up the time of a call. That is
 // the one that was chosen longest ago, so a silent member costs one timeout before all others are
-// tried.
+// tried. If an advertised address works, an endpoint that no member advertises may be stale, and the
+// advertised ones precede it once.
 type members struct {
 	all        map[string]*member
 	discovered []string
+	untried    []string // advertised, and not chosen since the member list was read
 	last       string
 	turns      int
 	clusterID  uint64 // 0: not known yet, like the origin
@@ -101,14 +103,19 @@ func (ms *members) follow(history *timelinesResponse) {
 // next returns the member after the last one. configured must not be empty.
 func (ms *members) next(configured []string) *member {
 	configured = withoutDuplicates(configured)
-	ms.failovers++
 	at := slices.Index(configured, ms.last)
 	endpoint := configured[(at+1)%len(configured)]
+	if len(ms.untried) > 0 && !slices.Contains(ms.untried, endpoint) {
+		return ms.choose(ms.at(slices.MinFunc(ms.untried, ms.byLastTurn)))
+	}
+	ms.failovers++
 	if at == len(configured)-1 && len(ms.discovered) > 0 {
-		endpoint = slices.MinFunc(ms.discovered, func(a, b string) int { return ms.chosen(a) - ms.chosen(b) })
+		endpoint = slices.MinFunc(ms.discovered, ms.byLastTurn)
 	}
 	return ms.choose(ms.at(endpoint))
 }
+
+func (ms *members) byLastTurn(a, b string) int { return ms.chosen(a) - ms.chosen(b) }
 
 func (ms *members) at(endpoint string) *member {
 	if ms.all[endpoint] == nil {
@@ -121,6 +128,7 @@ func (ms *members) at(endpoint string) *member {
 func (ms *members) choose(m *member) *member {
 	ms.turns++
 	ms.last, ms.all[m.endpoint], m.chosen = m.endpoint, m, ms.turns
+	ms.untried = slices.DeleteFunc(ms.untried, func(one string) bool { return one == m.endpoint })
 	return m
 }
 
@@ -175,6 +183,19 @@ func (ms *members) learn(configured []string, source *member, tls bool, listed *
 			}
 		}
 	}
+	ms.untried = nil
+	if advertises(listed, source.endpoint) {
+		ms.untried = slices.DeleteFunc(slices.Concat(configured, ms.discovered), func(one string) bool {
+			return one == ms.last || !advertises(listed, one)
+		})
+	}
+}
+
+func advertises(listed *pb.MemberListResponse, endpoint string) bool {
+	return slices.ContainsFunc(listed.Members, func(entry *pb.Member) bool {
+		return !entry.IsLearner && slices.ContainsFunc(entry.ClientURLs,
+			func(one string) bool { return address(one) == address(endpoint) })
+	})
 }
 
 // recognize reports whether this is the first cluster, the same one or its successor. A restore

@@ -3,6 +3,7 @@ package kvd
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -25,10 +26,31 @@ func TestFailoverTriesEveryDiscoveredMemberBeforeAnyTwice(t *testing.T) {
 		tried := map[string]bool{current.endpoint: true}
 		for range random.IntN(2*len(listed.Members) - 1) {
 			current = ms.next(configured)
-			if current.endpoint != configured[0] && tried[current.endpoint] {
+			if current.endpoint != configured[0] && tried[current.endpoint] &&
+				slices.ContainsFunc(ms.discovered, func(one string) bool { return !tried[one] }) {
 				t.Fatalf("%s again after %v, of %v", current.endpoint, tried, ms.discovered)
 			}
 			tried[current.endpoint] = true
+		}
+	}
+}
+
+func TestAdvertisedMembersPrecedeAnEndpointThatMayBeStale(t *testing.T) {
+	listed := &pb.MemberListResponse{Members: []*pb.Member{
+		{ID: 1, ClientURLs: []string{"http://m1:1"}}, {ID: 2, ClientURLs: []string{"http://m2:1"}}}}
+	for source, want := range map[string][]string{
+		"m1:1":    {"http://m2:1", "m1:1", "stale:1"},
+		"proxy:1": {"stale:1", "http://m1:1", "proxy:1"},
+	} {
+		configured := []string{source, "stale:1"}
+		ms := members{all: map[string]*member{}}
+		ms.learn(configured, ms.next(configured), false, listed)
+		var got []string
+		for range want {
+			got = append(got, ms.next(configured).endpoint)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("after %s: got %v, want %v", source, got, want)
 		}
 	}
 }

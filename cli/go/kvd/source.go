@@ -24,7 +24,7 @@ type source interface {
 func (c *Client) endpoints() []string {
 	configured, fixed := c.source.endpoints()
 	if fixed {
-		c.members.discovered = nil
+		c.members.discovered, c.members.untried = nil, nil
 	}
 	return configured
 }
