@@ -4,6 +4,7 @@ import collections
 import concurrent.futures
 import contextlib
 import socket
+import threading
 import unittest
 import unittest.mock
 
@@ -13,6 +14,7 @@ import support  # noqa: F401
 import drivers  # noqa: F401
 from cluster import eventually
 import kvd
+from kvd._members import Members, parse
 from kvd._wire import Message, encode
 
 SECONDS = 60
@@ -23,6 +25,8 @@ class Member(grpc.GenericRpcHandler):
 
     def __init__(self):
         self.has_leader, self.peers, self.refusals = True, set(), collections.Counter()
+        self.may_renew = threading.Event()
+        self.may_renew.set()
         self.server = grpc.server(concurrent.futures.ThreadPoolExecutor(8), [self])
         self.endpoint = "127.0.0.1:%d" % self.server.add_insecure_port("127.0.0.1:0")
         self.server.start()
@@ -41,6 +45,7 @@ class Member(grpc.GenericRpcHandler):
         def renew(requests, context):
             for request in requests:
                 self.admit(context, "renewal")
+                self.may_renew.wait(SECONDS)
                 yield encode((2, Message(request).integer(1)), (3, 600))
 
         if "KeepAlive" in details.method:
@@ -73,6 +78,37 @@ class Dials(unittest.TestCase):
         eventually("the renewals resume", lambda: renewer._line, SECONDS)
         # One for the calls and one for the renewals; the first member had one before.
         self.assertLessEqual(sum(len(member.peers) for member in members), 2 * len(members) + 1)
+
+    def test_renewals_connect_first_and_the_calls_follow_them(self):
+        self.enterContext(unittest.mock.patch("kvd._renewer._HEAD_START_SECONDS", 600))
+        self.enterContext(unittest.mock.patch("kvd._renewer._NOTICE_SECONDS", 600))
+        self.enterContext(unittest.mock.patch("kvd._members._RENEWED_SECONDS", 600))
+        dead, slow, chosen = members = [Member() for _ in range(3)]
+        for member in members:
+            self.addCleanup(member.server.stop, None)
+            self.addCleanup(member.may_renew.set)
+        client = self.enterContext(kvd.Client([one.endpoint for one in members], timeout=SECONDS))
+        renewer = client.lease(600)._core._tenure._renewer
+        slow.may_renew.clear()
+        chosen.may_renew.clear()
+        dead.server.stop(None).wait()
+        renewer._loop.call_soon_threadsafe(renewer._open)
+        eventually("the renewals reach both members", lambda: slow.peers and chosen.peers, SECONDS)
+        self.assertRaises(kvd.Unavailable, client.get, "key", timeout=0.2)
+        chosen.may_renew.set()
+        with unittest.mock.patch("kvd._search._STAGGER_SECONDS", 600):
+            self.assertIsNone(client.get("key"))
+        self.assertEqual((len(slow.peers), len(chosen.peers)), (1, 2))
+
+    def test_advertised_members_precede_an_endpoint_that_may_be_stale(self):
+        def order(source):
+            members = Members([parse(name + ":1", False) for name in (source, "stale")])
+            members.learn(members.current, Message(encode(*(
+                (2, encode((1, number), (4, "http://m%d:1" % number))) for number in (1, 2)))))
+            return [member.host for member in members.ranked()]
+
+        self.assertEqual(order("m1"), ["m1", "m2", "stale"])
+        self.assertEqual(order("proxy"), ["proxy", "stale", "m1", "m2"])
 
     def test_a_slow_handshake_is_kept_and_not_repeated(self):
         listeners = [self.enterContext(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]

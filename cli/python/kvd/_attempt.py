@@ -82,6 +82,7 @@ class Attempt:
 
     async def checked(self, response: Message) -> Message:
         """Never returns the response of an unrelated cluster."""
+        self.link.has_worked = True
         if self.members.cluster_id and response.cluster_id() not in (0, self.members.cluster_id):
             try:
                 await self.greet(now())

@@ -4,7 +4,8 @@ All calls go to one member until it fails. A search then finds another, and all 
 move there. Before a member is used, a greeting confirms that it has a quorum and belongs to the
 cluster. A probe does the same for each connection with calls that have no timeout.
 
-Renewals do not pass through here; see _renewer.py.
+Renewals do not pass through here; see _renewer.py. After a failure they connect first, because a
+starved process may have time for only one handshake before its leases end.
 """
 
 import asyncio
@@ -56,6 +57,7 @@ class Cluster:
         self.members, self.tls, self.login = Members(members), tls, login
         self.links = Links(tls, transport, self.spawn)
         self.turn = 0  # counts failovers
+        self.renewals_go_first: Callable[[float], bool] = lambda began: False
         self._aio = transport is AioChannel
         self._loop: Optional[asyncio.AbstractEventLoop] = None
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -209,7 +211,7 @@ class Cluster:
             if link.is_outdated():
                 self.links.retire(link)
                 return False
-            self.diagnose(member, failure)
+            self.diagnose(link, failure)
         keeps = timed_out and (attempt.limit == attempt.deadline or
                                link.lane is Lane.WAITS and link.is_handshaking())
         if failure.of_connection and not keeps and self.links.retire(link) and \
@@ -229,14 +231,16 @@ class Cluster:
             failure.kind is Kind.LOGIN and not self.login.user
         return failure.of_member() or rejects and bool(self.members.cluster_id) and not member.id
 
-    def diagnose(self, member: Member, failure: Failure) -> None:
-        """For either thread."""
+    def diagnose(self, link: Link, failure: Failure) -> None:
+        """For either thread. A connection that has worked had no TLS problem."""
         def examine() -> None:
             member.diagnosis = self.tls.diagnose(member)
 
+        member = link.member
         if failure.is_refused_connection():
             member.diagnosis, member.refused = "", now()
-        elif (member.secure or not member.id) and now() - member.diagnosed > _DIAGNOSIS_SECONDS:
+        elif (member.secure or not member.id) and not link.has_worked and \
+                now() - member.diagnosed > _DIAGNOSIS_SECONDS:
             member.diagnosed = now()
             in_thread(examine)
 
@@ -266,7 +270,8 @@ class Cluster:
     def _seek(self) -> None:
         if self._cause and (self._search is None or self._search.task.done()):
             self._search = Search(self.members, self._dial, self.spawn, lambda: bool(
-                self._seekers or self._listeners) and not self.links.closed)
+                self._seekers or self._listeners) and not self.links.closed,
+                self.renewals_go_first)
 
     async def _await_member(self, deadline: float, check: Callable[[], None]) -> bool:
         wake = asyncio.Event()
@@ -300,7 +305,7 @@ class Cluster:
                 if self._rules_out(member, failure):
                     self._trouble = f"{member.address}: {failure}"
                     if failure.of_connection and failure.code != Code.DEADLINE_EXCEEDED:
-                        self.diagnose(member, failure)
+                        self.diagnose(link, failure)
                     return
             self._move_to(link)
         finally:

@@ -6,6 +6,7 @@ its calls, and a member may release the hold of a canceled Acquire.
 """
 
 import asyncio
+import contextlib
 import enum
 import os
 import urllib.parse
@@ -47,6 +48,7 @@ class Link:
         self.lane = lane
         self._tls, self._files = tls, tls.contents()
         self.opened = self._checked = now()
+        self.has_worked = False  # a member has served a call on it
         self.suspect = False  # a call has failed in a way that another connection may cure
         target, options = member.address, _CHANNEL_OPTIONS
         if member.path:
@@ -86,8 +88,15 @@ class Link:
         """Whether its handshake deserves more time: a new one would only repeat the work."""
         return self._is_recent() and self._channel is not None and self._channel.is_handshaking()
 
+    def is_ready(self) -> bool:
+        """For any thread."""
+        channel = self._channel
+        with contextlib.suppress(ValueError):  # another thread has closed it
+            return channel is not None and channel.is_ready()
+        return False
+
     def is_reusable(self) -> bool:
-        works = not self.suspect and self._channel is not None and self._channel.is_ready()
+        works = not self.suspect and self.is_ready()
         return (works and self._is_recent() or self.is_handshaking()) and not self.is_outdated()
 
     def note(self, failure: Failure) -> None:
@@ -98,7 +107,7 @@ class Link:
 
     def patience(self, usual: float) -> float:
         """For a dial. A spare connection that is established may have been dropped silently."""
-        return usual if self._channel and self._channel.is_ready() else DIAL_SECONDS
+        return usual if self.is_ready() else DIAL_SECONDS
 
     def is_outdated(self) -> bool:
         """gRPC reconnects with the certificate that the channel was created with."""

@@ -16,6 +16,7 @@ _ENDPOINT = re.compile(r"(?:(https?)://)?((?:[\w.-]+|\[[\w:.%]+\]):(\d{1,5}))/?"
 _SOCKET = re.compile(r"(unixs?)://([^\0]+)")
 _PATH_MAX = 107
 _AVOID_SECONDS = 10.0
+_RENEWED_SECONDS = 1.0  # for which a renewal shows that a member works
 
 
 class Member:
@@ -33,6 +34,7 @@ class Member:
         self.greeting = Gate(1)
         self.failed = -math.inf  # when it last could not serve
         self.removed = False  # the member that last answered here has left the cluster
+        self.unlisted = False  # no member advertises it, although advertised addresses work
         self.replaced = False  # at its last greeting, a recovery had replaced its cluster
         self.refused = -math.inf  # when its address last refused a connection
         self.diagnosed = -math.inf  # when its TLS setup was last examined
@@ -102,12 +104,13 @@ class Members:
         self._discovered = [] if fixed else self._discovered
 
     def ranked(self) -> list[Member]:
-        """In the order in which to dial them. Configured endpoints precede discovered ones, but
-        removed members and those that have just failed come last."""
-        recent, current, configured = now() - _AVOID_SECONDS, self.current, self._configured
+        """In the order in which to dial them. Configured endpoints precede discovered ones, unless
+        they may be stale. Removed members and those that have just failed come last."""
+        moment, current, configured = now(), self.current, self._configured
         return sorted(dict.fromkeys([current, *configured, *self._discovered]), key=lambda member: (
-            member.removed, max(member.failed, recent), member is not current,
-            member not in configured, member.failed))
+            member.removed, max(member.failed, moment - _AVOID_SECONDS), member is not current,
+            member.renewed < moment - _RENEWED_SECONDS, member.unlisted, member not in configured,
+            member.failed))
 
     def learn(self, source: Member, listed: Message) -> None:
         """Replaces the discovered members with the voters of a MemberListResponse."""
@@ -127,6 +130,7 @@ class Members:
         ids, listed_members = {entry.integer(1) for entry in entries}, {one for _, one in found}
         for member in known.values():
             member.removed = member not in listed_members and member.id not in (0, *ids)
+            member.unlisted = member not in listed_members and source in listed_members
             owners = sum(one is member for _, one in found)
             member.balanced = owners > 1 or not owners and len(self._configured) < len(entries)
 

@@ -34,6 +34,8 @@ _BACKLOG_SECONDS = 0.5  # for which the renewals of waiters may delay that of a 
 _REJECTIONS_MAX = 2  # in a row: the stream's token, and one that another call has fetched
 _OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
 _SEARCH_PAUSE = 0.1  # between two searches, for a member that ends each stream
+_HEAD_START_SECONDS = 2.0  # of a search, over that of the client's calls
+_NOTICE_SECONDS = 0.25  # for this thread to notice a broken connection
 _FORK_POLL_SECONDS = 0.005
 
 
@@ -115,6 +117,14 @@ class Renewer:
         self._tasks: set[asyncio.Task[None]] = set()
         self._spares = Spares(self._discard)
         self._pauses: set[_fork.Pause] = set()  # while there are any, it avoids connections
+        cluster.renewals_go_first = self._goes_first
+
+    def _goes_first(self, began: float) -> bool:
+        """For a search of the client's loop, which may notice a dead member sooner."""
+        line = self._line
+        if self._search:
+            return now() < self._searched + _HEAD_START_SECONDS
+        return line is not None and not line.link.is_ready() and now() < began + _NOTICE_SECONDS
 
     def add(self, tenure: Tenure) -> None:
         """For the client's loop."""
@@ -278,7 +288,7 @@ class Renewer:
             line.link.note(failure)
             if failure.of_connection and failure.code != Code.DEADLINE_EXCEEDED and \
                     self._line is not line:
-                self.cluster.diagnose(member, failure)
+                self.cluster.diagnose(line.link, failure)
             self._note(line, failure)
             revoked = failure.kind is Kind.KEY and not line.link.may_get_new_key(True)
             if (revoked or failure.is_denied()) and line.sent:

@@ -12,6 +12,7 @@ from ._tasks import now, until
 
 DIAL_SECONDS = 8.0  # for one member; long, because it delays no other
 _STAGGER_SECONDS = 0.25
+_YIELD_SECONDS = 0.05  # between two checks
 _REDIAL_SECONDS = 1.0
 _BALANCED_DIALS_MAX = 3
 _PAUSE_FIRST, _PAUSE_MAX = 0.02, 1.0  # before a member that has failed is dialed again
@@ -19,12 +20,14 @@ _PAUSE_FIRST, _PAUSE_MAX = 0.02, 1.0  # before a member that has failed is diale
 
 class Search:
     """The winner calls stop(), and a dial that returns before that has failed. The search also
-    ends when it is no longer wanted."""
+    ends when it is no longer wanted, and begins no dial while it yields to a more urgent one."""
 
     def __init__(self, members: Members, dial: Callable[[Member], Coroutine[Any, Any, None]],
                  spawn: Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"],
-                 wanted: Callable[[], bool] = lambda: True) -> None:
+                 wanted: Callable[[], bool] = lambda: True,
+                 yields: Callable[[float], bool] = lambda began: False) -> None:
         self._members, self._dial, self._spawn, self._wanted = members, dial, spawn, wanted
+        self._yields = yields
         self._dials: dict[asyncio.Task[None], Member] = {}
         self._earliest: dict[Member, float] = {}
         self._pauses: dict[Member, float] = {}
@@ -53,10 +56,13 @@ class Search:
         return min(free, key=self._due) if free else None
 
     async def _run(self) -> None:
+        began = now()
         while self._wanted() or self._dials:
             self._members.refresh()
             deadline = now() + _STAGGER_SECONDS
-            if self._wanted() and (member := self._next()):
+            if self._yields(began):
+                deadline = now() + _YIELD_SECONDS
+            elif self._wanted() and (member := self._next()):
                 earliest = self._due(member)
                 if earliest > now():
                     deadline = min(deadline, earliest)
