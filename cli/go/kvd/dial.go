@@ -25,6 +25,7 @@ import (
 
 const (
 	minHandshake, maxHandshake = 2 * time.Second, 10 * time.Second
+	longHandshake              = 20 * time.Second // which net.Dialer splits among a name's addresses
 	firstRedial, maxRedial     = 125 * time.Millisecond, time.Second
 	newLinkGrace               = 5 * time.Second
 )
@@ -63,13 +64,25 @@ func (c *Client) dialNext(m *member) {
 		return
 	}
 	d.pause = min(max(2*d.pause, firstRedial), maxRedial)
-	limit, grace := maxHandshake, newLinkGrace
+	least, grace := maxHandshake, newLinkGrace
 	if slices.Equal(withoutDuplicates(c.endpoints()), []string{m.endpoint}) {
-		limit, grace = min(max(2*d.took, minHandshake), maxHandshake), jitter(d.pause)
+		least, grace = minHandshake, jitter(d.pause)
 	}
 	var ctx context.Context
-	ctx, d.stop = context.WithTimeout(context.Background(), limit)
+	ctx, d.stop = context.WithTimeout(context.Background(), attemptLimit(d.took, least))
 	go c.dial(ctx, m, grace)
+}
+
+// attemptLimit doubles after a slow attempt. After the longest one it starts over, because TCP
+// retransmits less and less often, and would be late to notice that the endpoint is back.
+func attemptLimit(took, least time.Duration) time.Duration {
+	switch {
+	case took >= longHandshake*9/10:
+		return least
+	case 2*took > maxHandshake:
+		return longHandshake
+	}
+	return max(2*took, least)
 }
 
 // neediest returns the link that gets the next connection, or nil.

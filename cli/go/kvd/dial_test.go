@@ -102,3 +102,18 @@ func TestAnEndpointThatClosesItsConnectionsIsDialedLessOftenAndLogged(t *testing
 	c.mu.Unlock()
 	awaitLog(`level=WARN msg="kvd: no member is available; retrying" reason="cannot connect`)
 }
+
+// The second address of a name is dialed after half of the longest attempt.
+func TestASilentEndpointGetsBothShortAndLongAttempts(t *testing.T) {
+	for _, least := range []time.Duration{minHandshake, maxHandshake} {
+		var took time.Duration
+		counts := map[time.Duration]int{}
+		for range 8 {
+			took = attemptLimit(took, least)
+			counts[took]++
+		}
+		if counts[least] < 2 || counts[longHandshake] < 2 {
+			t.Errorf("the limits from %v on are %v", least, counts)
+		}
+	}
+}
