@@ -110,6 +110,16 @@ class Dials(unittest.TestCase):
         self.assertEqual(order("m1"), ["m1", "m2", "stale"])
         self.assertEqual(order("proxy"), ["proxy", "stale", "m1", "m2"])
 
+    def test_grpc_leaves_a_silent_address_of_a_name_before_the_dial_ends(self):
+        with unittest.mock.patch("grpc.insecure_channel", wraps=grpc.insecure_channel) as dial, \
+                unittest.mock.patch("kvd._members._ip", lambda member: None), \
+                self.assertRaises(kvd.Unavailable), socket.socket() as stopped:
+            stopped.bind(("127.0.0.1", 0))
+            with kvd.Client(["127.0.0.1:%d" % stopped.getsockname()[1]]) as client:
+                client.get("key", timeout=0.2)
+        self.assertLess(dict(dial.call_args.args[1])["grpc.min_reconnect_backoff_ms"],
+                        1000 * kvd._search.DIAL_SECONDS)
+
     def test_a_slow_handshake_is_kept_and_not_repeated(self):
         listeners = [self.enterContext(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
         with kvd.Client(["127.0.0.1:%d" % one.getsockname()[1] for one in listeners]) as client, \

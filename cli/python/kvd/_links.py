@@ -24,6 +24,7 @@ from ._tls import Tls
 _WAITS_MAX = 16  # users of one connection; far below the server's default limit of open calls
 _FILES_SECONDS = 0.1  # between two checks of the TLS files of a connection that is often idle
 _NEW_KEY_SECONDS = 2.0  # kvctl login on a member revokes a key before it stores the next
+_ADDRESS_MS = 6000  # leaves time for a second address within DIAL_SECONDS
 _HANDSHAKE_SECONDS = 1.0  # less than a fork waits for connections to close
 
 # No pings: when one times out, gRPC cancels the open calls.
@@ -55,6 +56,8 @@ class Link:
             target = "unix://" + urllib.parse.quote(os.fsencode(member.path))
             options = [*options, ("grpc.default_authority", member.host if member.secure else
                                   "localhost")]
+        elif member.is_named:  # old versions of gRPC try one address at a time, for 20 s each
+            options = [*options, ("grpc.min_reconnect_backoff_ms", _ADDRESS_MS)]
         self._channel: Optional[Channel] = transport(
             target, grpc.ssl_channel_credentials(*self._files) if member.secure else None, options)
         self.users = 0

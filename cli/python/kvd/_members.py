@@ -40,6 +40,7 @@ class Member:
         self.diagnosed = -math.inf  # when its TLS setup was last examined
         self.diagnosis = ""
         self.balanced = False  # it may be a load balancer, which picks a member per connection
+        self.is_named = _ip(self) is None  # so it may have several addresses
 
 
 def parse(endpoint: str, has_tls_files: bool) -> Member:
