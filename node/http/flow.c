@@ -65,6 +65,11 @@ bool flow_takes_more(const struct flow *flow)
                        pool_user_held(&flow->client.unsent));
 }
 
+bool flow_takes_small(const struct flow *flow)
+{
+    return flow->answered + flow->building + flow->buffered <= LIMIT_CLIENT_SMALL;
+}
+
 size_t flow_user_unsent(const struct flow *flow)
 {
     return flow->account != NULL ? flow->account->unsent : flow->memory->unsent.held;

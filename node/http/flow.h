@@ -15,6 +15,7 @@ struct flow {
     struct wire_client client; /* all wires of the connection charge this */
     struct account *account;   /* NULL: anonymous */
     size_t building;           /* of client.unsent: replies that are not complete */
+    size_t answered;           /* of client.unsent: replies of unary calls that ended */
     size_t n_oversized;        /* complete replies that did not fit in the pool */
     size_t n_long_reads;       /* waiting or in progress */
     size_t n_watchers;
@@ -36,6 +37,12 @@ void flow_set_buffered(struct flow *flow, size_t bytes);
 
 /* More replies may be queued on the connection. */
 bool flow_takes_more(const struct flow *flow);
+
+/* The same for a small reply. A client may read a stream only after it has such a reply,
+ * so what waits for the HTTP/2 windows of open streams does not count. All else does,
+ * against the LIMIT_CLIENT_SMALL that any connection may hold. A connection thus exceeds
+ * its share by no more than a new connection could take. */
+bool flow_takes_small(const struct flow *flow);
 
 /* Bytes of unsent replies of the connection's user, or of all if it is anonymous. */
 size_t flow_user_unsent(const struct flow *flow);

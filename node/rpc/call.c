@@ -160,6 +160,7 @@ static void call_end(struct call *call, int code, const char *text, bool refused
     call->times.ended_ms = now_ns / 1000000;
     note_end(call, now_ns, code, text, refused);
     call_stop(call);
+    reply_memory_ended(call);
     wire_finish(call->stream, code, text);
     if (call->owns_reply && !call->secret) { /* the request stays, for slow_call.h */
         arena_rewind(&call->arena, call->unbuilt);
@@ -304,6 +305,7 @@ static void call_closed(struct call *call, bool reset)
         call->disconnected = !call->canceled;
         call_stop(call);
     }
+    reply_memory_closed(call);
     list_del(&call->of_conn);
     call->stream = NULL;
     call->token = NULL;
@@ -621,6 +623,15 @@ static void heard_so_far(struct call *call)
     conn_mark(call->conn);
 }
 
+/* A client may create or cancel a watch before it reads on in another stream. The answers
+ * are tiny, and bounded as those of an urgent stream are. Events still wait. */
+static bool takes_answer(const struct call *call)
+{
+    return call_takes_more(call) ||
+           (call->method == RPC_Watch_Watch && flow_takes_small(call->flow) &&
+            wire_queued(call->stream) < LIMIT_URGENT_UNSENT);
+}
+
 /* What is heard may be answered: a client that does not take answers is not heard. */
 void call_deliver(struct call *call)
 {
@@ -635,7 +646,7 @@ void call_deliver(struct call *call)
         if (n == LIMIT_HEARD) {
             call->node->env->ops->wake(call->node->env);
         }
-        if (n == LIMIT_HEARD || !call_takes_more(call)) {
+        if (n == LIMIT_HEARD || !takes_answer(call)) {
             hear_later(call);
             return;
         }

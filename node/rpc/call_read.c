@@ -56,6 +56,15 @@ static bool user_is_reading_much(const struct call *call)
            (call->account != NULL && !list_empty(&call->account->long_reads));
 }
 
+/* A unary read that turns out not to be small must still find memory (reply_memory.h).
+ * A bidirectional call comes here only to be admitted. */
+static bool is_writable(const struct call *call)
+{
+    return flow_takes_more(call->flow) ||
+           (rpc_get(call->method)->kind != RPC_SERVER_STREAM &&
+            flow_takes_small(call->flow));
+}
+
 /* A read that turns out to be long costs a page before it is queued. After a few such
  * reads in one loop iteration, new reads wait if their connection already has a long
  * read, and after more also if their user has one. */
@@ -66,7 +75,7 @@ static bool can_build(const struct call *call)
     if (call->whole && !kv_is_whole(call->node->kv)) {
         return false;
     }
-    return flow_takes_more(call->flow) &&
+    return is_writable(call) &&
            (n_long < LIMIT_SCAN_STEPS || call->flow->n_long_reads == 0) &&
            (n_long < FIRST_PAGES || !user_is_reading_much(call));
 }
@@ -101,8 +110,7 @@ void call_when_writable(struct call *call, void (*build)(struct call *call))
         call_stages_enter(call, STAGE_STORAGE_READ);
         build(call);
     } else {
-        call_stages_enter(call,
-                          flow_takes_more(call->flow) ? STAGE_STORAGE_READ : STAGE_SEND);
+        call_stages_enter(call, is_writable(call) ? STAGE_STORAGE_READ : STAGE_SEND);
         call_wait(call, build_if_writable);
     }
 }

@@ -57,7 +57,9 @@ static bool fits(const struct call *call, size_t bytes)
     share.user = share.user != NULL ? &user : NULL;
     pool_set(&pool, &share, &pooled, 0); /* on copies */
     return bytes <= pool_room(&pool, &share) ||
-           (bytes <= LIMIT_CLIENT_SMALL && pool_allows(&pool, share.own, user));
+           (bytes <= LIMIT_CLIENT_SMALL &&
+            (pool_allows(&pool, share.own, user) ||
+             (!call->is_stream && flow_takes_small(call->flow))));
 }
 
 static bool may_be_oversized(struct call *call)
@@ -138,6 +140,20 @@ void reply_memory_release(struct call *call)
     call->charge.window = 0;
     if (call->charge.pooled > 0 || call->charge.oversized > 0) {
         set_charge(call, 0, 0, false);
+        call->node->env->ops->wake(call->node->env); /* reads may be waiting for it */
+    }
+}
+
+void reply_memory_ended(struct call *call)
+{
+    call->charge.answered = call->is_stream ? 0 : wire_queued(call->stream);
+    call->flow->answered += call->charge.answered;
+}
+
+void reply_memory_closed(struct call *call)
+{
+    call->flow->answered -= call->charge.answered;
+    if (call->charge.answered > 0 && !flow_takes_more(call->flow)) {
         call->node->env->ops->wake(call->node->env); /* reads may be waiting for it */
     }
 }

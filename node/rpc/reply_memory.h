@@ -19,6 +19,7 @@ struct reply_charge {
     size_t oversized; /* bytes */
     size_t wanted;    /* bytes for which a read waits */
     size_t window;    /* bytes that the reader of its listings needs; 0: it has none */
+    size_t answered;  /* bytes that it adds to flow->answered */
     bool complete;    /* only the client's reading releases it */
 };
 
@@ -34,6 +35,11 @@ void reply_memory_keep(struct call *call);
 /* Whether that reply now waits for its client, and not for the disk. */
 void reply_memory_awaits_client(struct call *call, bool awaits);
 void reply_memory_release(struct call *call); /* idempotent */
+
+/* A unary call's reply counts for flow_takes_small from the call's end until its stream
+ * closes. */
+void reply_memory_ended(struct call *call);
+void reply_memory_closed(struct call *call);
 
 /* How much of a read may be queued at once. This never fails: long parts only make a read
  * faster, so they shrink to a minimum as the spare part of the pool fills. */

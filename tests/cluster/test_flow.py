@@ -3,6 +3,7 @@
 shows in the metrics and is released, and errors are truthful about what was applied."""
 
 import contextlib
+import itertools
 import socket
 import unittest
 
@@ -22,6 +23,8 @@ SMALL_KEYS = 640    # more than one page of a read
 STALLED = 12        # connections
 IN_MEMORY = {"sort_order": 1, "sort_target": 4}  # a sort by value builds its whole reply
 RESOURCE_EXHAUSTED, INTERNAL = 8, 13
+RANGES_ANSWERED = ('grpc_server_handled_total{grpc_code="OK",grpc_method="Range",'
+                   'grpc_service="etcdserverpb.KV",grpc_type="unary"}')
 
 
 def prefix(name, **more):
@@ -149,7 +152,7 @@ class Flow(unittest.TestCase):
 
         self.on_each(check, TXN)
 
-    def test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection(self):
+    def test_stalled_streams_do_not_stop_the_small_calls_of_their_connection(self):
         teams = self.teams
         with Api(teams.member.endpoint, 60) as api:
             lease = api.call("etcdserverpb.Lease/LeaseGrant", TTL=3600,
@@ -159,12 +162,43 @@ class Flow(unittest.TestCase):
                          create_request=prefix(b"huge", start_revision=1)) as peer:
             eventually("the connection has its share",
                        lambda: teams.member.metric("kvd_client_memory_unsent_bytes") > POOL / 2)
-            renewal = 2 * watches + 1
-            peer.sendall(OPEN_WINDOW + GRPC.request(
-                KEEP_ALIVE, GRPC.encode(KEEP_ALIVE, ID=lease), teams.careless, renewal))
-            answer = next(payload for kind, _, stream, payload in frames(peer)
-                          if (kind, stream) == (hostile.DATA, renewal))
-            self.assertEqual(methods[KEEP_ALIVE].reply.FromString(answer[5:]).TTL, 3600)
+            peer.sendall(OPEN_WINDOW)
+            streams, received = itertools.count(2 * watches + 1, 2), frames(peer)
+
+            def ask(method, **fields):
+                own = next(streams)
+                body = GRPC.encode(method, **fields)
+                peer.sendall(GRPC.request(method, body, teams.careless, own))
+                answer = next(payload for kind, _, stream, payload in received
+                              if (kind, stream) == (hostile.DATA, own))
+                return methods[method].reply.FromString(answer[5:])
+
+            self.assertEqual(ask(KEEP_ALIVE, ID=lease).TTL, 3600)
+            self.assertEqual(ask(RANGE, key=b"small/1").kvs[0].value, b"v")
+            self.assertTrue(ask(WATCH, create_request={"key": b"k"}).created)
+            for _ in range(40):  # together more than the 64 KiB that may be unread
+                self.assertEqual(len(ask(RANGE, **prefix(b"small", limit=100)).kvs), 100)
+            received.close()
+        eventually("all memory is released", lambda: teams.held() == 0)
+
+    def test_unread_small_responses_stop_the_reads_of_a_connection_beyond_its_share(self):
+        teams, watches, reads = self.teams, 48, 200
+
+        def answered():
+            return teams.member.metric(RANGES_ANSWERED)
+
+        with teams.stall(GRPC, WATCH, watches,
+                         create_request=prefix(b"huge", start_revision=1)) as peer:
+            eventually("the connection has its share",
+                       lambda: teams.member.metric("kvd_client_memory_unsent_bytes") > POOL / 2)
+            before = answered()
+            body = GRPC.encode(RANGE, **prefix(b"small", limit=100, serializable=True))  # 2 KB
+            peer.sendall(b"".join(GRPC.request(RANGE, body, teams.careless, 2 * number + 1)
+                                  for number in range(watches, watches + reads)))
+            eventually("all have arrived",
+                       lambda: teams.member.metric("kvd_client_calls") >= watches + reads)
+            self.read(GRPC, teams.careful, key=b"k")
+            self.assertLess(answered() - before, reads / 4)
         eventually("all memory is released", lambda: teams.held() == 0)
 
 
