@@ -295,6 +295,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
 {
     struct arena *arena = NULL;
     ProtobufCMessage *res = NULL;
+    int64_t revision = kv->meta.revision;
     struct reply reply;
     enum api_status status;
 
@@ -319,7 +320,11 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     kv->auth.acting = NULL;
     kv->client = NULL;
     if (status == API_OK && reply.too_large) {
-        status = API_RESPONSE_TOO_LARGE;
+        /* A recorded result is never too_large, so the command was executed just now. */
+        bool wrote_nothing = cmd->request_case == KVD__COMMAND__COMMAND__REQUEST_TXN &&
+                             kv->meta.revision == revision;
+
+        status = wrote_nothing ? API_RESPONSE_OVER_LIMIT : API_RESPONSE_TOO_LARGE;
     }
     if (status != API_OK) {
         res = quota_check_take_refusal(kv, &reply);

@@ -428,7 +428,7 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 void call_fail(struct call *call, enum api_status status)
 {
     if (status == API_RESPONSE_TOO_LARGE && call->is_applied) {
-        status = API_RESPONSE_DROPPED; /* the others mean that nothing was changed */
+        status = call_why_unanswered(call); /* the others mean that nothing was changed */
     } else if (status == API_RESPONSE_TOO_LARGE &&
                call->node->calls.response_max < LIMIT_RESPONSE_BYTES) {
         status = API_RESPONSE_OVER_LIMIT;
@@ -471,6 +471,38 @@ void call_end_late(struct call *call)
     call_fail(call, status);
 }
 
+/* The recorded response of a request ID tells what the first attempt wrote. */
+static bool txn_wrote(const Etcdserverpb__TxnResponse *txn)
+{
+    for (size_t i = 0; i < txn->n_responses; i++) {
+        const Etcdserverpb__ResponseOp *op = txn->responses[i];
+
+        switch (op->response_case) {
+        case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE:
+            break;
+        case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE:
+            if (op->response_delete_range->deleted > 0) {
+                return true;
+            }
+            break;
+        case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN:
+            if (txn_wrote(op->response_txn)) {
+                return true;
+            }
+            break;
+        default:
+            return true;
+        }
+    }
+    return false;
+}
+
+enum api_status call_why_unanswered(const struct call *call)
+{
+    return call->is_applied && !call->wrote_nothing ? API_RESPONSE_DROPPED
+                                                    : API_TOO_MANY_REQUESTS;
+}
+
 /* The reply is about to be built. */
 static void on_applying(struct proposal *op)
 {
@@ -490,6 +522,14 @@ static void on_applied(struct proposal *op, enum api_status status,
     call->account->n_commands--;
     call->account->command_bytes -= op->size;
     call->is_applied = status == API_OK || status == API_RESPONSE_TOO_LARGE;
+    call->wrote_nothing = status == API_OK && call->method == RPC_KV_Txn &&
+                          response != NULL &&
+                          !txn_wrote((Etcdserverpb__TxnResponse *)response);
+    if (status == API_RESPONSE_OVER_LIMIT &&
+        call->arena.reply_max < call->node->calls.response_max) {
+        status = API_TOO_MANY_REQUESTS; /* unread responses have lowered the limit */
+        call->node->calls.memory.refused++;
+    }
     call->arena.reply_max = call->node->calls.response_max;
     call->times.ready_ms = op->applying_ms;
     call->refusal = NULL;

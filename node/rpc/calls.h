@@ -118,6 +118,7 @@ struct call {
     uint64_t queued_ms;        /* when the last of them was queued */
     bool owns_reply;           /* that is in its arena after unbuilt, and nobody else's */
     bool is_applied;           /* its command has succeeded */
+    bool wrote_nothing;        /* that was a transaction whose branch changed no key */
     bool is_long;              /* it is a long read, or waits for memory */
     struct list in_line;       /* in its account's long reads, or alone */
     struct reply_charge charge;
@@ -174,6 +175,8 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 /* Because of a message that was heard before: the audit names what it asked for. */
 void call_fail_for(struct call *call, ProtobufCMessage *message, enum api_status status);
 void call_fail_text(struct call *call, enum grpc_code code, const char *text);
+/* The error for a reply that cannot be sent, which says whether anything was written. */
+enum api_status call_why_unanswered(const struct call *call);
 /* Ends with PERMISSION_DENIED, which is audited and counted as a refusal. */
 void call_deny(struct call *call, const char *text);
 

@@ -152,6 +152,27 @@ class Flow(unittest.TestCase):
 
         self.on_each(check, TXN)
 
+    def test_a_transaction_that_wrote_nothing_is_never_reported_as_applied(self):
+        teams = self.teams
+
+        def lose(copies):
+            with self.assertRaises(Rejected) as caught:
+                GRPC.call(teams.port, TXN, teams.careless,
+                          compare=[{"key": b"lost", "target": "MOD", "mod_revision": 1}],
+                          success=[{"request_put": {"key": b"lost"}}],
+                          failure=[{"request_range": prefix(b"huge")}] * copies)
+            self.assertEqual(caught.exception.code, RESOURCE_EXHAUSTED)
+            return caught.exception.text
+
+        self.assertIn("exceeds --max-response-bytes", lose(2))
+        with teams.stall(GRPC, RANGE, **prefix(b"huge", **IN_MEMORY)), \
+                teams.stall(GRPC, WATCH, 48, create_request=prefix(b"huge", start_revision=1)), \
+                teams.stall(GRPC, WATCH, 48, create_request=prefix(b"huge", start_revision=1)):
+            eventually("less than the response is left",
+                       lambda: teams.held() > POOL + RESPONSE_MAX - (HUGE - 2) * MIB)
+            self.assertEqual(lose(1), "etcdserver: too many requests")
+        eventually("all memory is released", lambda: teams.held() == 0)
+
     def test_stalled_streams_do_not_stop_the_small_calls_of_their_connection(self):
         teams = self.teams
         with Api(teams.member.endpoint, 60) as api:

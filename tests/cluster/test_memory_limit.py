@@ -278,10 +278,16 @@ class MemoryLimit(unittest.TestCase):
         for number in range(3):
             self.api.call(PUT, key=b"k/%d" % number, value=value_of(number))
         long_read = {"success": [{"request_range": dict(ALL, sort_target="VALUE")}] * 2}
+        lost = {"compare": [{"key": b"k/0", "target": "MOD", "mod_revision": 1}],
+                "success": [{"request_put": {"key": b"k/0"}}], "failure": [{"request_range": ALL}]}
+        won = {"success": [{"request_txn": {"success": [{"request_put": {"key": b"other"}}]}},
+                           {"request_range": ALL}]}
 
         (folder / "flag").touch()
         for method, fields, error in ((RANGE, ALL, "too many requests"),
                                       (TXN, long_read, "too many requests"),
+                                      (TXN, lost, "too many requests"),
+                                      (TXN, won, "the write was applied"),
                                       (DELETE, dict(ALL, prev_kv=True), "the write was applied")):
             with self.subTest(method), self.assertRaisesRegex(Failed, error):
                 self.api.call(method, **fields)
