@@ -63,6 +63,36 @@ static const char *token_of(const struct command *command, const void *options,
     return command == &command_login && n_args > 0 ? args[0] : NULL;
 }
 
+/* As etcdctl does, lock accepts a command without --, and reads its own options there. */
+static void warn_of_options_in_command(const struct command *command, const char **words,
+                                       size_t n)
+{
+    const struct option_group groups[] = {
+        {.specs = command_lock.specs, .n = command_lock.n_specs},
+        {.specs = settings_specs, .n = settings_n_specs}};
+    size_t n_args = 0;
+
+    for (size_t i = 0; command == &command_lock && i < n; i++) {
+        const char *word = words[i];
+        const struct option_spec *spec = option_of_word(groups, ARRAY_LEN(groups), word);
+
+        if (spec == NULL) {
+            n_args++;
+            continue;
+        }
+        if (n_args > 1) {
+            fprintf(stderr,
+                    "warning: %.*s applies to kvctl and is not passed to the command; "
+                    "put kvctl's options first, then --, then the command\n",
+                    word[1] == '-' ? (int)strcspn(word, "=") : 2, word);
+        }
+        if (spec->type != OPTION_FLAG && strchr(word, '=') == NULL &&
+            (word[1] == '-' || word[2] == '\0')) {
+            i++; /* its value */
+        }
+    }
+}
+
 static enum exit_code dispatch(struct session *session, const struct command *command,
                                void *options, const char **args, size_t n_args,
                                struct err *err)
@@ -105,6 +135,7 @@ static enum exit_code run_command(struct session *session, const struct command 
                       &n_args, err) != 0) {
         return etcd_name != NULL ? EXIT_ERROR : EXIT_ARGUMENTS;
     }
+    warn_of_options_in_command(command, words, n);
     if (session->settings.help) {
         help_command(stdout, command);
         return EXIT_OK;

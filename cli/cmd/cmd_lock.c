@@ -110,9 +110,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
     struct period period;
     enum exit_code code = read_options(options, args[0], &wanted, err);
 
-    (void)n_args;
     if (code != EXIT_OK) {
         return code;
+    }
+    if (session->child != NULL && n_args > 1) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "unexpected \"%s\" before --; give one lock name, and put -- "
+                            "before the whole command",
+                            args[1]);
     }
     if (options->once_per_ms >= 0) {
         code = check_once_per(options, command != NULL, err);
@@ -142,6 +147,8 @@ const struct command command_lock = {
         "given. All modes share one wait queue, served in order. The lock is\n"
         "compatible with etcdctl lock and with etcd client library locks of the\n"
         "same name.\n\n"
+        "The -- may be omitted only if the command has no options and no -- of\n"
+        "its own.\n\n"
         "The lock is attached to a lease that kvctl keeps alive. If contact with\n"
         "the cluster is lost, kvctl sends SIGTERM to the command and SIGKILL\n"
         "after the grace period, both before the lease can expire, and exits with\n"

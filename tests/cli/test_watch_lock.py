@@ -278,6 +278,15 @@ class Locks(Case):
         self.assertEqual(self.leases() - before, set(), "the lease is revoked")
         self.assertEqual(self.out("get", "--prefix", self.name), "")
 
+    def test_no_word_of_the_command_is_dropped_silently(self):
+        for words in (("ssh", "host"), (BASE + "/second",), ("--once-per", "1", "day")):
+            self.fails(ARGUMENTS, "before --", "lock", self.name, *words, "--", "true")
+        done = self.expect(OK, "lock", self.name, "--owner", "me", "--try", "echo", "a")
+        self.assertEqual((done.stdout, done.stderr), (b"a\n", b""))
+        done = self.expect(OK, "lock", self.name, "echo", "a", "--wait", "5m", "b")
+        self.assertEqual(done.stdout, b"a b\n")
+        self.assertIn(b"warning: --wait applies to kvctl", done.stderr)
+
     def test_exit_codes_are_the_commands(self):
         self.expect(7, "lock", self.name, "--", "sh", "-c", "exit 7")
         self.expect(1, "lock", self.name, "false")  # as etcdctl takes it
