@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "cli/cmd/recover_options.h"
+#include "cli/cmd/recover_siblings.h"
 #include "cli/command.h"
 #include "cli/history/at_option.h"
 #include "cli/history/recover.h"
@@ -60,7 +61,9 @@ struct job {
     struct session *session;
     const struct recover_options *options;
     struct recover_source *source;
+    const char *target; /* the prefix in the cluster */
     struct recover recover;
+    struct recover_siblings siblings;
     uint64_t counts[RECOVER_NOUTCOMES];
     uint64_t total;
 };
@@ -79,6 +82,8 @@ static void on_key(void *owner, struct kvd_bytes key, enum recover_outcome outco
 
     job->counts[outcome]++;
     job->total++;
+    recover_siblings_add(&job->siblings, job->target, slice_of(key.ptr, key.len),
+                         outcome == RECOVER_OVERWRITTEN);
     if (job->options->dry_run && outcomes[outcome].action != NULL &&
         !is_json(job->session)) {
         char *name = quote_unless_plain(slice_of(key.ptr, key.len));
@@ -173,6 +178,9 @@ static int restore(struct job *job, struct err *err)
     recover->check.ignore_releases = job->options->ignore_releases;
     rc = rc == 0 ? recover_plan(recover, err) : rc;
     rc = rc == 0 ? preflight_check(&recover->check, err) : rc;
+    if (rc == 0) {
+        recover_siblings_warn(&job->siblings);
+    }
     if (!job->options->dry_run) {
         job->total = 0;
         memset(job->counts, 0, sizeof(job->counts));
@@ -219,13 +227,14 @@ static bool is_confirmed(const struct recover_options *options, const char *pref
 }
 
 static enum exit_code recover_missing(const struct recover_options *options,
-                                      struct recover_source *source,
+                                      const char *prefix, struct recover_source *source,
                                       struct kvd_client *client, struct err *err)
 {
     struct job job = {
         .session = source->session,
         .options = options,
         .source = source,
+        .target = options->to_prefix != NULL ? options->to_prefix : prefix,
         .recover = {.client = client,
                     .overwrite = options->overwrite,
                     .feed = copy_pages,
@@ -279,7 +288,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     if (code == EXIT_OK) {
         code = options->exact ? recover_exact(options, args[0], &source, client, err)
-                              : recover_missing(options, &source, client, err);
+                              : recover_missing(options, args[0], &source, client, err);
     }
     recover_source_close(&source);
     return code;
@@ -294,7 +303,8 @@ const struct command command_recover = {
         "--from. It deletes no key, and keeps keys that now have another value\n"
         "unless you pass --overwrite. Keys whose lease no longer exists and entries\n"
         "of locks are skipped and counted. If the source has no such key, kvctl\n"
-        "exits with code 4.\n\n"
+        "exits with code 4. End a folder's prefix with a slash: /app/web also\n"
+        "matches /app/web-dev/.\n\n"
         "With --exact, the prefix becomes equal to that state, even an empty one.\n"
         "Locks, keys that have or had a lease, and kvd's own records are skipped.\n"
         "kvctl first prints the plan and the commands that revert and resume it. If\n"
