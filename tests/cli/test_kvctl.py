@@ -56,8 +56,21 @@ class Values(Case):
         self.assertEqual(self.out("get", BASE + "/bin", "-w", "raw"), value[::-1])
         self.out("put", BASE + "/bin", "-", stdin=b"\x00")
         self.assertEqual(self.out("get", BASE + "/bin", "-w", "raw"), b"\x00")
-        self.out("put", BASE + "/bin", stdin=b"")
-        self.assertEqual(self.out("get", BASE + "/bin", "-w", "raw"), b"")
+
+    def test_an_empty_stdin_erases_no_value(self):
+        key = BASE + "/list"
+        for _ in ("creates the key", "leaves it empty"):
+            self.out("put", key, stdin=b"")
+            self.assertEqual(self.out("get", key, "-w", "raw"), b"")
+        self.out("put", key, "precious")
+        for more in ((), ("-",), ("--ttl", "1m"), ("--if-value", "precious")):
+            self.fails(ARGUMENTS, "stdin is empty", "put", key, *more)
+        for more in (("--if-absent",), ("--if-rev", "0"), ("--if-value", "other")):
+            self.fails(4, "condition not met", "put", key, *more)
+        self.out("put", key, "--ignore-value")
+        self.assertEqual(self.out("get", key, "-w", "raw"), b"precious")
+        self.out("put", key, "")
+        self.assertEqual(self.out("get", key, "-w", "raw"), b"")
 
     def test_values_with_a_dash_go_behind_two(self):
         self.out("put", BASE + "/n", "--", "-5")
@@ -129,6 +142,17 @@ class Changes(Case):
     def log(self, *args):
         return [(change["type"], change["key"][len(BASE):], change.get("value"))
                 for change in json.loads(self.out("log", "-w", "json", *args))["changes"]]
+
+    def test_recover_warns_before_it_changes_a_sibling_folder(self):
+        for key in ("/web/a", "/web-dev/a"):
+            self.out("put", BASE + key, "old")
+        before = json.loads(self.out("get", BASE, "-w", "json"))["header"]["revision"]
+        self.out("put", BASE + "/web-dev/a", "new")
+        for mode in ("--exact", "--overwrite"):
+            for prefix, warns in (("/web", True), ("/web/", False), ("/web-", False)):
+                done = self.expect(OK, "recover", BASE + prefix, "--rev", str(before), mode,
+                                   "--dry-run")
+                self.assertEqual(b"1 key outside its folder" in done.stderr, warns, done)
 
     def test_log_tells_the_newest_first(self):
         begin = json.loads(self.out("put", BASE + "/a", "1", "-w", "json"))["header"]["revision"]
