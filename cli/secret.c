@@ -130,7 +130,8 @@ int secret_read(struct arena *arena, const char **out, struct err *err)
     if ((len > 0 && line[len - 1] == '\r') ||
         invisible_at_ends(slice_of(line, len)) != 0) {
         fputs("warning: the password from stdin includes a carriage return or another "
-              "invisible character\n",
+              "invisible character, so --password-file may not log in with the same "
+              "file; remove the character, and set the password with kvctl user passwd\n",
               stderr);
     }
     *out = keep(arena, line);

@@ -42,6 +42,10 @@ int backup_read_at(int fd, const char *path, void *bytes, size_t len, uint64_t o
 
 /* ---- file type ---- */
 
+#define OR_PIPE    " it first, or use the --pipe option of a restore or recovery"
+#define ENCRYPTED  "encrypted; decrypt" OR_PIPE
+#define COMPRESSED "compressed; decompress" OR_PIPE
+
 /* Signatures of other formats that are sometimes mistaken for a backup. */
 static const struct {
     size_t offset;
@@ -51,10 +55,10 @@ static const struct {
 } other_formats[] = {
     {16, "\xed\xda\x0c\xed", 4,
      "an etcd snapshot; convert it with kvctl snapshot restore first"},
-    {0, "age-encryption.org/", 19, "encrypted; pass the decryption command with --pipe"},
-    {0, "-----BEGIN AGE", 14, "encrypted; pass the decryption command with --pipe"},
-    {0, "\x1f\x8b", 2, "compressed; pass the decompression command with --pipe"},
-    {0, "\x28\xb5\x2f\xfd", 4, "compressed; pass the decompression command with --pipe"},
+    {0, "age-encryption.org/", 19, ENCRYPTED},
+    {0, "-----BEGIN AGE", 14, ENCRYPTED},
+    {0, "\x1f\x8b", 2, COMPRESSED},
+    {0, "\x28\xb5\x2f\xfd", 4, COMPRESSED},
 };
 
 static int check_start(const char *path, const uint8_t start[32], struct err *err)

@@ -304,7 +304,7 @@ class Passwords(Case):
     def test_a_windows_line_ending_is_reported(self) -> None:
         result = self.expect(OK, "user", "add", "crlf", "--interactive=false", stdin="secret\r\n")
         self.addCleanup(self.out, "user", "delete", "crlf")
-        self.assertIn(b"carriage return", result.stderr)
+        self.assertRegex(result.stderr, b"carriage return.*--password-file.*user passwd")
 
 
 class Modes(Case):

@@ -103,7 +103,7 @@ Test(backup_check, other_formats_are_identified)
 {
     refused(0, "not a kvd backup");
     strcpy((char *)file, "age-encryption.org/v1");
-    refused(WHOLE, "encrypted");
+    refused(WHOLE, "encrypted; decrypt it first");
     memset(file, 0, 32);
     strcpy((char *)file + 16, "\xed\xda\x0c\xed");
     refused(WHOLE, "an etcd snapshot");
