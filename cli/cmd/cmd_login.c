@@ -249,6 +249,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return exit_code_of(rc);
     }
     print_result(session, &plan);
+    if (plan.old_dir != NULL) {
+        fprintf(stderr,
+                "warning: the files in %s are unchanged, and this context no longer "
+                "renews them; if an application reads them, log it in with that --dir\n",
+                plan.old_dir);
+    }
     if (on_member) {
         fputs("This member's previous administrator key is revoked.\n", stderr);
     } else if (plan.old_key != NULL) {
@@ -283,7 +289,8 @@ const struct command command_login = {
                "certificate is renewed whenever it is used. After an interruption,\n"
                "repeat the command. --endpoints overrides the addresses in the token.\n\n"
                "For an application, pass a --dir that its user owns; kvctl context show\n"
-               "prints the file paths, and kvctl cert renew keeps the files valid.\n\n"
+               "prints the file paths, and kvctl cert renew keeps the files valid.\n"
+               "A later login with the same user and --name replaces them there.\n\n"
                "Without a token, root on a member gets a new administrator's context,\n"
                "and that member's previous one stops working. With --cert, --key and\n"
                "--cacert, the command copies a key that kvctl cert adopt has listed.\n\n"

@@ -13,7 +13,9 @@
 #include "base/mem.h"
 #include "base/small_file.h"
 #include "cli/admin/trust.h"
+#include "cli/context_file.h"
 #include "cli/trust/credentials.h"
+#include "cli/trust/credentials_contexts.h"
 #include "cli/trust/endpoint_list.h"
 #include "cli/trust/enroll.h"
 
@@ -26,6 +28,7 @@ struct login_attempt {
     const char *tag;           /* with a secret; otherwise NULL */
     const struct cert *member; /* the caller, or NULL if that is `key` */
     const struct cert *key;
+    bool has_dir; /* the caller or an earlier attempt has chosen the directory */
 };
 
 static const char *keep(struct arena *arena, char *text)
@@ -118,6 +121,48 @@ static void find_earlier_attempt(struct login_plan *plan, const char *tag)
     free(parent);
 }
 
+/* An earlier attempt may also have used the directory of an existing context. */
+static void find_attempt_in_contexts(struct login_plan *plan, const char *tag)
+{
+    struct contexts contexts;
+    bool opened = contexts_open(&contexts, &(struct err){0}) == 0;
+    const char *name;
+    json_t *context;
+
+    json_object_foreach(opened ? contexts.all : NULL, name, context)
+    {
+        char *dir = credentials_dir_of(context_stored(context, "cert"));
+
+        if (plan->dir == NULL && dir != NULL &&
+            (plan->name == NULL || strcmp(plan->name, name) == 0) &&
+            credentials_has_login(dir, tag)) {
+            plan->name = arena_text(plan->arena, name);
+            plan->dir = arena_text(plan->arena, dir);
+        }
+        free(dir);
+    }
+    contexts_close(&contexts);
+}
+
+/* Returns the existing context's directory if it is neither the planned nor the default
+ * one. An application may read those files. */
+static const char *find_other_dir(const struct login_plan *plan)
+{
+    struct contexts contexts;
+    bool opened = contexts_open(&contexts, &(struct err){0}) == 0;
+    const json_t *context = opened ? json_object_get(contexts.all, plan->name) : NULL;
+    char *standard = credentials_dir(plan->name);
+    const char *dir = NULL;
+
+    if (context != NULL && !credentials_context_uses(context, plan->dir) &&
+        (standard == NULL || !credentials_context_uses(context, standard))) {
+        dir = keep(plan->arena, credentials_dir_of(context_stored(context, "cert")));
+    }
+    free(standard);
+    contexts_close(&contexts);
+    return dir;
+}
+
 static int choose_dir(struct login_plan *plan, struct err *err)
 {
     if (plan->dir != NULL || plan->name == NULL) {
@@ -133,18 +178,24 @@ static int choose_dir(struct login_plan *plan, struct err *err)
                : err_set(err, ERR_IO, "HOME is not set; set KVCTL_CONTEXTS_FILE");
 }
 
-static bool is_same_identity(const struct login_attempt *a,
-                             const struct stored_credentials *stored)
+static bool is_same_cluster(const struct login_attempt *a,
+                            const struct stored_credentials *stored)
 {
-    bool same_cluster =
-        stored->trust.n_cas == 0 ||
-        endpoint_list_overlaps(stored->trust.endpoints, a->token->endpoints);
+    bool same = stored->trust.n_cas == 0 ||
+                endpoint_list_overlaps(stored->trust.endpoints, a->token->endpoints);
+
+    for (size_t i = 0; i < a->token->n_cas; i++) {
+        same |= token_has_ca(&stored->trust, a->token->ca_ids[i]);
+    }
+    return same;
+}
+
+static bool is_same_user(const struct login_attempt *a,
+                         const struct stored_credentials *stored)
+{
     uint8_t *user = NULL;
     bool same_user = stored->cert == NULL;
 
-    for (size_t i = 0; i < a->token->n_cas; i++) {
-        same_cluster |= token_has_ca(&stored->trust, a->token->ca_ids[i]);
-    }
     if (stored->cert != NULL) {
         const X509_NAME *subject = X509_get_subject_name(cert_x509(stored->cert));
         const X509_NAME_ENTRY *entry = X509_NAME_get_entry(
@@ -155,7 +206,37 @@ static bool is_same_identity(const struct login_attempt *a,
                     strcmp((const char *)user, a->plan->user) == 0;
     }
     OPENSSL_free(user);
-    return same_cluster && same_user;
+    return same_user;
+}
+
+/* A user's new files go where its context has them. The application there must never get
+ * another user's key, nor one for another cluster without being named by --dir. */
+static int follow_context(const struct login_attempt *a, struct err *err)
+{
+    struct login_plan *plan = a->plan;
+    const char *dir = find_other_dir(plan);
+    struct stored_credentials stored;
+    int rc = 0;
+
+    plan->old_dir = dir;
+    if (dir == NULL || a->has_dir || plan->keep_settings || access(dir, W_OK) != 0) {
+        return 0;
+    }
+    (void)credentials_load(dir, &stored, NULL);
+    if (stored.cert != NULL && is_same_user(a, &stored)) {
+        if (is_same_cluster(a, &stored)) {
+            plan->dir = dir;
+            plan->old_dir = NULL;
+        } else {
+            rc = err_set(err, ERR_EXISTS,
+                         "the context \"%s\" has files for another CA and other "
+                         "endpoints; to replace them, as after a recovery, pass --force "
+                         "--dir %s; to keep them, choose another --name",
+                         plan->name, dir);
+        }
+    }
+    credentials_close(&stored);
+    return rc;
 }
 
 static bool has_files(const char *dir)
@@ -180,7 +261,7 @@ static int check_conflicts(const struct login_attempt *a, struct err *err)
     int loaded = credentials_load(plan->dir, &stored, NULL);
     bool is_free = loaded == ERR_NOT_FOUND
                        ? !has_files(plan->dir)
-                       : is_same_identity(a, &stored) ||
+                       : (is_same_cluster(a, &stored) && is_same_user(a, &stored)) ||
                              (a->tag != NULL && strcmp(stored.state.login, a->tag) == 0);
     int rc = credentials_check_context(plan->name, plan->dir, err);
 
@@ -226,6 +307,7 @@ static int prepare(const struct login_attempt *a, struct err *err)
         plan->name = name_after(res->user, plan->arena);
     }
     rc = choose_dir(plan, err);
+    rc = rc == 0 ? follow_context(a, err) : rc;
     return rc == 0 ? check_conflicts(a, err) : rc;
 }
 
@@ -287,9 +369,12 @@ int login_with_token(struct login_plan *plan, const struct token *token, struct 
     hex_encode(hash, sizeof(hash), tag);
     if (plan->dir == NULL) {
         find_earlier_attempt(plan, tag);
+        find_attempt_in_contexts(plan, tag);
     }
+    a.has_dir = plan->dir != NULL;
     rc = choose_dir(plan, err);
     if (rc == 0 && plan->dir != NULL && credentials_has_login(plan->dir, tag)) {
+        a.has_dir = true;
         rc = credentials_login_key(plan->dir, tag, &key, err);
     } else if (rc == 0) {
         rc = cert_new_key(&key, err); /* only for the check */
@@ -308,10 +393,12 @@ int login_with_token(struct login_plan *plan, const struct token *token, struct 
     return rc;
 }
 
-static int login_without_secret(const struct login_attempt *a, struct err *err)
+static int login_without_secret(struct login_attempt *a, struct err *err)
 {
-    int rc = prepare(a, err);
+    int rc;
 
+    a->has_dir = a->plan->dir != NULL;
+    rc = prepare(a, err);
     if (rc == 0) {
         rc = credentials_check_writable(a->plan->dir, true, err);
     }

@@ -9,7 +9,7 @@
 
 struct login_plan {
     const char *name;      /* of the context; NULL: the user's name */
-    const char *dir;       /* NULL: credentials_dir */
+    const char *dir;       /* NULL: that of the user's context, or credentials_dir */
     const char *endpoints; /* for the context; NULL: the members' client URLs */
     bool force;            /* replace another context or other credentials */
     bool keep_settings;    /* change only the file paths of an existing context */
@@ -18,6 +18,7 @@ struct login_plan {
     /* Results; name, dir and endpoints are filled in too. */
     const char *user;
     const char *old_key; /* the ID of a key that was replaced here, or NULL */
+    const char *old_dir; /* a --dir that the context no longer uses, or NULL */
 };
 
 /* These return ERR_EXISTS for a conflict, ERR_UNKNOWN if the cluster may have listed the

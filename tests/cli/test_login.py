@@ -140,6 +140,41 @@ class Login(unittest.TestCase):
         self.assertIn("kvctl context use second", user.kvctl("login", token, "--force").stderr)
         user.kvctl("--context", "second", "member", "list")
 
+    def test_a_write_only_user_can_put_an_empty_stdin(self) -> None:
+        user = self.cluster.login("writer")
+        self.cluster.kvctl("role", "add", "drop")
+        self.cluster.kvctl("role", "grant-permission", "drop", "write", "/drop")
+        self.cluster.kvctl("user", "grant-role", "writer", "drop")
+        self.assertIn("warning: stdin is empty", user.kvctl("put", "/drop", stdin="").stderr)
+        self.assertIn("/drop", self.cluster.kvctl("get", "/drop").stdout)
+
+    def test_a_login_neither_abandons_nor_takes_over_an_applications_files(self) -> None:
+        user = self.cluster.new_user()
+        files = os.path.join(user.dir, "files")
+        key = os.path.join(files, "client.key")
+        user.kvctl("login", self.cluster.invite("--user", "web"), "--dir", files)
+        for options in ((), ("--force",), ("--name", "web")):
+            old = key_id(user)
+            login = ("login", self.cluster.invite("--user", "web"), *options)
+            self.assertIn("cert revoke " + old[:16], user.kvctl(*login).stderr)
+            user.kvctl(*login)  # as after an interruption
+            self.assertEqual(user.credentials()["key"], key)
+        self.assertEqual(len(self.keys_of("web")), 4)
+
+        before = read(key)
+        user.kvctl("context", "set", "web", "--endpoints", "https://127.0.0.1:1")
+        user.kvctl("cert", "init", os.path.join(user.dir, "other"))
+        os.replace(os.path.join(user.dir, "other", "ca.crt"), os.path.join(files, "ca.crt"))
+        token = self.cluster.invite("--user", "web")
+        self.fails(user.kvctl("login", token, "--force", check=False), 4, "--dir " + files)
+        self.assertEqual(read(key), before)
+        user.kvctl("login", token, "--force", "--dir", files)
+
+        before = read(key)
+        moved = user.kvctl("login", self.cluster.invite("--user", "db"), "--name", "web", "--force")
+        self.assertIn("warning: the files in " + files, moved.stderr)
+        self.assertEqual(read(key), before)
+
     def test_a_login_can_be_killed_at_each_step(self) -> None:
         """Each new token also replaces the key of the previous round. LONG=1 adds rounds that
         start without a context."""
