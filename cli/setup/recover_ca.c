@@ -74,6 +74,21 @@ static bool fits(const Kvd__V1__PeerTrust *peers, struct slice pem, struct cert 
     return *out != NULL;
 }
 
+/* A client's ca.crt has two certificates during and after a rotation. */
+static bool has_own_certificate(struct slice pem, struct cert **out)
+{
+    static const char begin[] = "-----BEGIN CERTIFICATE-----";
+    const uint8_t *end = pem.ptr + pem.len;
+
+    for (const uint8_t *at = pem.ptr;
+         (at = memmem(at, (size_t)(end - at), begin, strlen(begin))) != NULL; at++) {
+        if (cert_parse(slice_of(at, (size_t)(end - at)), pem, out, NULL) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static const char *name_given_key(const struct installation *in)
 {
     return in->options.ca_key_input.len > 0 ? "standard input" : in->options.ca_key;
@@ -103,7 +118,7 @@ static int use_other_key(struct installation *in, struct slice pem,
                          "After a rotation, pass the newest key, or omit --ca-key",
                          path);
     }
-    if (cert_parse(pem, pem, &out->ca, NULL) != 0 || !cert_is_ca(out->ca) ||
+    if (!has_own_certificate(pem, &out->ca) || !cert_is_ca(out->ca) ||
         cert_until_s(out->ca) <= time(NULL)) {
         return err_set(err, ERR_INVALID,
                        "%s is not the key of a CA in the recovered data; nothing was "

@@ -381,6 +381,7 @@ class Authorities(Case):
         stop(m1)
         copy(m1.data_dir)
         old_trust = copy(m1.trust_dir)
+        old_ca = read(old_trust + "/ca.crt")
         self.cluster.start_and_wait()
         self.rotate(user)
         new_backup, new_ca = self.save("new.db"), read(m1.trust_dir + "/ca.crt")
@@ -418,7 +419,8 @@ class Authorities(Case):
 
         shutil.rmtree(m1.dir)
         self.refused(m1, "append that CA's", "init", "--from", old_backup, "--ca-key", saved_key)
-        pathlib.Path(saved_key).write_bytes(read(saved_key) + new_ca)
+        both = old_ca + new_ca  # as in a client's file
+        pathlib.Path(saved_key).write_bytes(read(saved_key) + both)
         self.bring_up(m1, "init", "--from", old_backup, "--ca-key", saved_key)
         check()
 
