@@ -329,13 +329,32 @@ static bool list_caller(struct adoption *adoption)
     return true;
 }
 
+/* A member's key has no user in a managed cluster. */
+static void warn_if_user(struct adoption *adoption, const char *name)
+{
+    const struct kv *kv = adoption->call->node->kv;
+    struct kv_auth_user user;
+
+    if (name != NULL && kv_auth_enabled(kv) && kv_auth_find_user(kv, name, &user)) {
+        warn(adoption,
+             mem_printf("a member's certificate stops acting as the user %s; give each "
+                        "client that uses it a certificate of its own, after the "
+                        "adoption with kvctl invite --user",
+                        name));
+    }
+}
+
 static void list_given(struct adoption *adoption, const struct given *given)
 {
     const Kvd__V1__ListedKey *listed = find_listed(adoption, given->key_id);
     const char *why = given->unusable;
 
-    if (listed != NULL && (listed->member_id != 0 || given->name == NULL ||
-                           strcmp(listed->user, given->name) == 0)) {
+    if (listed != NULL && listed->member_id != 0) {
+        warn_if_user(adoption, given->name);
+        return;
+    }
+    if (listed != NULL &&
+        (given->name == NULL || strcmp(listed->user, given->name) == 0)) {
         return;
     }
     if (listed != NULL) {

@@ -32,7 +32,7 @@ class Adopt(unittest.TestCase):
             os.link(pki + "/app.crt", other + "/app.crt")
             admin.kvctl("context", "set", "prod", *files("root"))
             admin.kvctl("context", "use", "prod")
-            for name in ("root", "app"):
+            for name in ("root", "app", "m1"):
                 admin.kvctl("user", "add", name, "--no-password")
             admin.kvctl("user", "grant-role", "root", "root")
             admin.kvctl("auth", "enable")
@@ -45,6 +45,8 @@ class Adopt(unittest.TestCase):
             checked = eventually("the cluster can be adopted",
                                  lambda: admin.kvctl("cert", "adopt", pki, "--dry-run"), pause=0.2)
             self.assertIn("would list the key of user app", checked.stdout)
+            self.assertEqual(checked.stderr.count("stops acting as the user"), 1)
+            self.assertIn("stops acting as the user m1", checked.stderr)
             self.assertIn("cert adopt", admin.kvctl("cert", "list", check=False).stderr)
 
             cert("client", pki, "job")
