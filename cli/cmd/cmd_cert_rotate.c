@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "api/bytes.h"
@@ -258,7 +259,9 @@ static int start(struct rotation *r, struct err *err)
         fputs(
             "All members trust the new CA. Contexts pick it up when they are next used\n"
             "or renewed (kvctl cert renew). Restart applications that do not reload\n"
-            "their TLS files, and then run: kvctl cert rotate-ca --finish\n",
+            "their TLS files, and then run: kvctl cert rotate-ca --finish\n"
+            "Always restart programs that use etcd's Go client: it reloads only its\n"
+            "certificate, so --finish cannot see that it lacks the new CA.\n",
             out);
         fflush(out);
         print_lagging(r, "These keys do not have the new CA yet:");
@@ -363,6 +366,25 @@ static int end_users_phase(struct rotation *r, struct err *err)
     return rc == 0 ? send_request(r, true, err) : rc;
 }
 
+/* They are not revoked, because those from during the rotation are meant to be used. */
+static void warn_of_invitations(const struct rotation *r)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < r->list->n_invitations; i++) {
+        const Kvd__V1__Invitation *invitation = r->list->invitations[i];
+
+        n += invitation->used_by.len == 0 && invitation->expires_ms / 1000 >= time(NULL);
+    }
+    if (n > 0) {
+        fprintf(stderr,
+                "warning: the cluster still accepts %zu unused invitation%s; if a token "
+                "or the old CA key may have leaked, run kvctl invite --list, and kvctl "
+                "invite --revoke ID for each\n",
+                n, n == 1 ? "" : "s");
+    }
+}
+
 static int finish(struct rotation *r, struct err *err)
 {
     bool was_running = phase_of(r) != STABLE;
@@ -393,6 +415,9 @@ static int finish(struct rotation *r, struct err *err)
     if (rc == 0) {
         named_keys_forget(r->list->authority->ca_id);
         rc = update_own(r, err);
+    }
+    if (rc == 0) {
+        warn_of_invitations(r);
     }
     if (rc == 0 && !print_json(r)) {
         fprintf(out, "%s; the cluster's CA is %.*s.\n",

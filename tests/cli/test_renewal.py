@@ -207,7 +207,10 @@ class Renewal(unittest.TestCase):
         cluster = self.start()
         active, idle = cluster.login("active"), cluster.login("idle")
         for _ in range(2):
-            self.assertIn("user idle", cluster.kvctl("cert", "rotate-ca", *WAIT).stderr)
+            result = cluster.kvctl("cert", "rotate-ca", *WAIT)
+            self.assertIn("user idle", result.stderr)
+        self.assertIn("etcd's Go client", result.stdout)
+        token = cluster.invite("--user", "idle")
         self.assertIn("rotation is unfinished", cluster.kvctl("doctor", check=False).stdout)
         use_until("the confirmation", active, lambda: has_confirmed(cluster, active))
         self.assertEqual((count_cas(active), count_cas(idle)), (2, 1))
@@ -215,14 +218,15 @@ class Renewal(unittest.TestCase):
         self.assertEqual(result.returncode, 1)
         self.assertEqual([line.split()[1] for line in result.stderr.splitlines()
                           if line.startswith("  user")], ["idle"])
-        self.assertIn("rotation is complete",
-                      cluster.kvctl("cert", "rotate-ca", "--finish", "--force", *WAIT).stdout)
+        result = cluster.kvctl("cert", "rotate-ca", "--finish", "--force", *WAIT)
+        self.assertIn("rotation is complete", result.stdout)
+        self.assertRegex(result.stderr, r"still accepts \d+ unused invitation")
         cluster.kvctl("cert", "rotate-ca", "--finish")
         self.assertNotIn("rotation", cluster.kvctl("doctor", check=False).stdout)
         use_until("the old CA is dropped", active, lambda: count_cas(active) == 1)
         self.assertIn("another CA", idle.kvctl("cert", "renew", check=False).stderr)
         self.assertIn("kvctl login again", idle.kvctl("member", "list", check=False).stderr)
-        idle.kvctl("login", cluster.invite("--user", "idle"))
+        idle.kvctl("login", token)  # from during the rotation
         idle.kvctl("member", "list")
 
     def test_a_rotation_names_the_clients_that_present_the_old_ca_to_any_member(self) -> None:
