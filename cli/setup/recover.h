@@ -22,6 +22,17 @@ struct recovery {
 int recover_backups(struct recovery *r, struct err *err);
 int recover_survivor(struct recovery *r, struct err *err);
 
+struct survivor_end {
+    uint64_t cluster_id;
+    int64_t revision;
+    const struct timeline *timeline; /* of its last entry; NULL: the log was not read */
+};
+
+/* Refuses, without --force, if this machine's backups have writes that the survivor
+ * lacks. If they only may have some, it adds a line to the summary. */
+int recover_check_further(struct recovery *r, const struct survivor_end *end,
+                          struct err *err);
+
 /* "revision 7 of 2026-12-18 14:05:07", without the time if at_ms is 0. */
 const char *recovery_moment(struct recovery *r, int64_t revision, int64_t at_ms);
 

@@ -321,12 +321,17 @@ static int find_revision(const struct survivor *s, int64_t *revision, struct err
 
 /* Even one of two members can lack acknowledged writes: a member that is still joining is
  * listed as a voter. */
-static void summarize(struct survivor *s, int64_t revision)
+static int summarize(struct survivor *s, int64_t revision, struct err *err)
 {
+    const struct survivor_end end = {
+        s->cluster_id, revision,
+        timelines_of_index(&s->r->state.timelines, s->last.index)};
+
     s->r->summary = installation_printf(
         s->r->in, "This member has %s. Writes that only other members stored are lost.\n",
         revision != 0 ? recovery_moment(s->r, revision, s->last.at_ms)
                       : "an unknown revision");
+    return recover_check_further(s->r, &end, err);
 }
 
 static int check_member(struct survivor *s, struct err *err)
@@ -401,8 +406,8 @@ int recover_survivor(struct recovery *r, struct err *err)
         return err->code;
     }
     if (running && in->options.dry_run) {
-        summarize(s, s->own && s->own->status ? s->own->status->header->revision : 0);
-        return 0;
+        revision = s->own && s->own->status ? s->own->status->header->revision : 0;
+        return summarize(s, revision, err);
     }
     if (take_copy(s, running, err) != 0) {
         return err->code;
@@ -414,6 +419,5 @@ int recover_survivor(struct recovery *r, struct err *err)
         return err->code;
     }
     r->is_staged = true;
-    summarize(s, revision);
-    return 0;
+    return summarize(s, revision, err);
 }

@@ -582,6 +582,22 @@ class Survivors(Case):
         self.assertEqual(self.value(m1, m1), "value")
         self.assertGreater(m1.client.put(b"key", b"later"), 10 ** 15)
 
+    def test_backups_have_writes_that_the_survivor_lacks(self) -> None:
+        (m1,) = self.start(1)
+        stop(m1)
+        copy(m1.data_dir)
+        self.cluster.start(m1)
+        revision = self.cluster.wait_writable(m1, b"missed")
+        eventually("a backup", lambda: is_archived(m1, revision))
+        stop(m1)
+        self.assertNotIn("backups reach", m1.set_up("init", "--from-survivor", "--dry-run").stdout)
+        put_back(m1.data_dir)
+        reach = "backups reach revision %d " % revision
+        self.refused(m1, reach + ".*--from /", "init", "--from-survivor")
+        self.assertIn(reach, self.bring_up(m1, "init", "--from-survivor", "--force").stdout)
+        stop(m1)
+        self.assertNotIn("backups reach", m1.set_up("init", "--from-survivor").stdout)
+
     def test_a_damaged_survivor_stays_as_it_is(self) -> None:
         m1, m2 = self.start(2)
         stop(m1, m2)
