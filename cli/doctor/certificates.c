@@ -75,6 +75,16 @@ static void check_members(const struct sources *sources, struct source *source,
     }
 }
 
+/* kvd init enables it, but a restore keeps the setting of its data. */
+static void check_auth(const Kvd__V1__ReportResponse *report, struct findings *out)
+{
+    if (!report->auth_enabled) {
+        findings_add(out, FINDING_AUTH_DISABLED,
+                     mem_strdup("Authentication is disabled, so every client with a "
+                                "certificate has full access"));
+    }
+}
+
 /* Returns whether a member with a leader reports a CA. */
 static bool check_cluster(const struct sources *sources, struct findings *out)
 {
@@ -94,6 +104,7 @@ static bool check_cluster(const struct sources *sources, struct findings *out)
         res = failure_call(&failure, source, "the CA", &client_trust_authority,
                            &request.base);
         if (res != NULL && res->authority != NULL) {
+            check_auth(checkup->report, out);
             check_authority(res->authority, out);
             check_members(sources, source, &failure, out);
         }

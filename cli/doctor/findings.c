@@ -169,6 +169,10 @@ static const struct {
     [FINDING_NO_KEY] =
         {"member-without-key",
          "Replace it with kvctl invite --replace and kvd join, or remove it."},
+    [FINDING_AUTH_DISABLED] =
+        {"auth-disabled",
+         "To enforce roles, run kvctl user add root --no-password, kvctl user grant-role "
+         "root root, and kvctl auth enable."},
     [FINDING_CA_EXPOSED] =
         {"ca-exposed",
          "Replace the CA with kvctl cert rotate-ca, unless every copy of the former "

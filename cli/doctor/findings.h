@@ -50,6 +50,7 @@ enum finding_kind {
     FINDING_TWO_VOTERS, /* warnings from here on */
     FINDING_ORIGINAL,   /* a restored copy's original cluster is running */
     FINDING_OLD_MEMBER,
+    FINDING_AUTH_DISABLED, /* in a managed cluster */
     FINDING_CA_EXPOSED,
     FINDING_OLD_CA,
     FINDING_ROTATION,

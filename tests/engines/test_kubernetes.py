@@ -222,6 +222,7 @@ class Manual(Kubernetes):
         self.await_waiting("manually configured member", *THREE)
         self.refused("on kvd-0 kvd init --force", "nothing was changed")
         self.must(move)
+        self.follow("Enable authentication after the move")
         self.client = lambda commands: self.must("on kvd-1 " + commands)
         self.check()
 
