@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -150,18 +151,27 @@ static int read_status_url(struct container *c, struct err *err)
                            "containers can reach; correct or unset it");
 }
 
-/* These would override what identifies the member in its kvd.yaml. */
+/* These would override what identifies the member in its kvd.yaml. It answers the other
+ * containers only at an advertised address. */
 static int check_variables(struct err *err)
 {
-    static const char *const names[] = {
-        "KVD_CONFIG_FILE",       "KVD_DATA_DIR",
-        "KVD_TRUST_DIR",         "KVD_INITIAL_CLUSTER",
-        "KVD_FORCE_NEW_CLUSTER", "KVD_INITIAL_ADVERTISE_PEER_URLS"};
+    static const char *const prefixes[] = {"KVD_", "ETCD_"};
+    static const char *const options[] = {"CONFIG_FILE",
+                                          "DATA_DIR",
+                                          "TRUST_DIR",
+                                          "INITIAL_CLUSTER",
+                                          "FORCE_NEW_CLUSTER",
+                                          "ADVERTISE_CLIENT_URLS",
+                                          "INITIAL_ADVERTISE_PEER_URLS"};
+    char name[64];
 
-    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (setting(names[i]) != NULL) {
-            return err_set(err, ERR_INVALID,
-                           "%s cannot be used with kvd supervise; unset it", names[i]);
+    for (size_t i = 0; i < ARRAY_LEN(options); i++) {
+        for (size_t k = 0; k < ARRAY_LEN(prefixes); k++) {
+            snprintf(name, sizeof(name), "%s%s", prefixes[k], options[i]);
+            if (setting(name) != NULL) {
+                return err_set(err, ERR_INVALID,
+                               "%s cannot be used with kvd supervise; unset it", name);
+            }
         }
     }
     if (!container_is_configured() || setting("KVD_JOIN_SECRET_FILE") == NULL) {

@@ -30,6 +30,8 @@
 #define TICK_MS       100   /* how soon a lock or a finished round is noticed */
 #define WAITING_MS    1000  /* between rounds */
 #define RUNNING_MS    10000 /* likewise, while kvd runs */
+#define HOLD_MS       5000  /* before the first start, for silent containers */
+#define WARY_MS       60000 /* after that, they are still asked every WAITING_MS */
 #define RESTART_MS    2000
 #define JOIN_PAUSE_MS 60000 /* at most; each attempt stores an invitation for a day */
 #define KILL_MS       60000 /* after SIGTERM */
@@ -47,6 +49,7 @@ struct supervisor {
     bool is_ending;
     int exit_code;
     int64_t round_ms; /* when the next one begins */
+    int64_t hold_ms;  /* when the wait for silent containers ends; 0 before any round */
     bool has_round;
     pthread_t thread;
     atomic_bool round_is_done;
@@ -229,6 +232,29 @@ static void *run_round(void *argument)
     return NULL;
 }
 
+/* A new container's network can be seconds late. Meanwhile, members that a recovery has
+ * dropped must not resume their cluster before they can ask the recovered member. */
+static bool holds_back(struct supervisor *s)
+{
+    const struct supervise_round *round = &s->round;
+    bool is_unsure = round->duty == DUTY_RUN && round->has_silent && !round->has_quorum;
+
+    if (s->hold_ms == 0) {
+        s->hold_ms = clock_after(HOLD_MS);
+    }
+    if (!is_unsure) {
+        s->hold_ms = i64_min(s->hold_ms, clock_ms());
+    }
+    return clock_ms() < s->hold_ms;
+}
+
+static int64_t pause_ms(const struct supervisor *s)
+{
+    bool is_wary = s->round.has_silent && clock_ms() < s->hold_ms + WARY_MS;
+
+    return s->child == 0 || is_wary ? WAITING_MS : RUNNING_MS;
+}
+
 /* A child starts only here, between rounds, so a round never stops a newer member. */
 static void end_round(struct supervisor *s)
 {
@@ -239,6 +265,12 @@ static void end_round(struct supervisor *s)
     s->has_round = false;
     if (is_outdated) {
         return;
+    }
+    if (holds_back(s)) {
+        duty = WAIT_FOR_RESPONSE;
+        err_set(&s->round.reason, ERR_BUSY,
+                "the member starts in a few seconds; a container that does not respond "
+                "may know that it was removed");
     }
     if (duty != DUTY_RUN) {
         set_reason(s, &s->round.reason);
@@ -252,7 +284,7 @@ static void end_round(struct supervisor *s)
     }
     explicit_bzero(&s->round.token, sizeof(s->round.token));
     if (s->child == 0 || s->child_is_kvd) {
-        s->round_ms = clock_after(s->child != 0 ? RUNNING_MS : WAITING_MS);
+        s->round_ms = clock_after(pause_ms(s));
     }
 }
 

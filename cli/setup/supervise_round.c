@@ -99,6 +99,11 @@ void supervise_round_run(const struct container *c, struct supervise_round *out)
     if (container_plan_asks(volume.state) && (!is_member || volume.key != NULL)) {
         rc = census_take(census, c, volume.key, &out->reason);
     }
+    out->has_quorum = census->outlook == OUTLOOK_QUORUM;
+    out->has_silent = false;
+    for (size_t i = 0; i < census->n; i++) {
+        out->has_silent |= census->others[i].state == CONTAINER_SILENT;
+    }
     if (rc != 0 && !is_member) {
         out->duty = WAIT_FOR_PROOF;
     } else {

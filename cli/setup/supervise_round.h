@@ -9,6 +9,8 @@
 
 struct supervise_round {
     enum container_duty duty; /* DUTY_JOIN only with a token */
+    bool has_silent;          /* another container has not answered */
+    bool has_quorum;          /* another has a leader */
     struct token token;
     struct err reason; /* for any duty but DUTY_RUN: a sentence for the operator */
 };

@@ -91,6 +91,8 @@ class Supervise(unittest.TestCase):
                 ("KVD_JOIN_ADDRESSES", "a,a:2379", "different addresses"),
                 ("KVD_JOIN_ADDRESSES", "a,b", "exactly one entry"),
                 ("KVD_JOIN_DIR", "member", "absolute"),
+                ("KVD_ADVERTISE_CLIENT_URLS", "https://kvd:2379", "CLIENT_URLS .* unset it"),
+                ("ETCD_DATA_DIR", "/data", "ETCD_DATA_DIR .* unset it"),
                 ("KVD_DATA_DIR", "/data", "KVD_DATA_DIR .* unset it")):
             container.variables = {name: value}
             self.assert_refused(container, pattern, "supervise", code=2)
@@ -147,6 +149,14 @@ class Supervise(unittest.TestCase):
         container.start()
         container.kvd("init", "--from", str(container.volume))
         self.assertEqual(container.kvctl("get", "old").stdout, "old\nkept\n")
+
+        def warnings():
+            output = container.kvctl("doctor", "-w", "json", check=False).stdout
+            return {one["kind"]: one["advice"] for one in json.loads(output)["warnings"]}
+
+        for command in re.findall(r"kvctl ([^,.]+)", warnings()["auth-disabled"]):
+            container.kvctl(*command.split())
+        self.assertNotIn("auth-disabled", warnings())
 
         again = ("init", "--from", str(container.volume), "--past", "99")
         self.assert_refused(container, "add --force, which stops this container's member", *again)
@@ -313,10 +323,30 @@ class Supervise(unittest.TestCase):
                          [identity])
 
     def lose_two_volumes(self, first, second, third):
+        """The survivor has missed a write, which the others' backups have."""
+        self.assertEqual(third.stop(), 0)
+        until("it is written", lambda: first.kvctl("put", "missed", "by the survivor"))
+        restore = ("init", "--from", str(self.deployment.backups), "--dry-run")
+        header = json.loads(first.kvctl("get", "missed", "-w", "json").stdout)["header"]
+        revision = header["revision"]
+        until("the backups have it", lambda: "restore revision %d " % revision in
+              first.kvd(*restore, check=False).stdout)
         first.erase()
         second.erase()
-        until("the survivor has no leader", lambda: not third.is_ready())
+        logged = len(third.log())
         self.deployment.start()
+        until("the survivor runs", lambda: first.waits_for("runs a member without a quorum"))
+        self.assertRegex(third.log()[logged:], '(?s)starts in a few seconds.*"event":"starting"')
+
+        survivor = ("init", "--from-survivor")
+        reach = "backups reach revision %d " % revision
+        self.assertIn(reach, third.kvd(*survivor, "--dry-run").stdout)
+        self.assert_refused(third, reach + ".* kvd init --from /", *survivor)
+        until("the remedy works", lambda: third.kvd(*restore, check=False).returncode == 0)
+        for lost in (first, second):
+            for directory in self.deployment.backups.glob(lost.name + "-*"):
+                shutil.rmtree(directory)
+        until("the survivor runs", lambda: first.waits_for("runs a member without a quorum"))
         until("it names the recovery", lambda: first.waits_for("kvd init --from-survivor"))
         self.assert_refused(first, third.endpoint + " runs a member", "init", "--force")
         key = third.file("trust/member.key").read_bytes()
