@@ -11,7 +11,7 @@ x-member: &member
   image: kvd  # built from deploy/container/Dockerfile
   pull_policy: never
   command: [supervise]
-  environment:  # also takes any server option, such as KVD_QUOTA_BACKEND_BYTES
+  environment:  # also takes server options, such as KVD_QUOTA_BACKEND_BYTES
     KVD_JOIN_ADDRESSES: ${MEMBERS:-kvd-0,kvd-1,kvd-2}
     KVD_JOIN_SECRET_FILE: /join/secret  # created by the first container; grants full access
     KVD_BACKUP_DIR: /backups
@@ -22,7 +22,7 @@ x-member: &member
   restart: unless-stopped
   stop_grace_period: 60s
   read_only: true
-  tmpfs: [/tmp]  # /var/tmp is a volume, because kvctl recover keeps a whole database there
+  tmpfs: ["/tmp:size=16m"]  # counts as memory; /var/tmp is a volume, for whole databases
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 

@@ -63,6 +63,7 @@ class Scenarios:
         with self.assertRaisesRegex(AssertionError, "permission denied"):
             self.client("kvctl put /elsewhere v")
         self.wait("a backup exists", lambda: self.must("on kvd-0 kvctl snapshot list /backups"))
+        self.follow("Save a snapshot")
 
         before = self.members()
         self.refused("on kvd-1 kvd init", "nothing was changed")

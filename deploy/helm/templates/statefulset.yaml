@@ -110,7 +110,7 @@ spec:
             items: [{key: secret, path: secret}]
             defaultMode: 0440
         - name: tmp
-          emptyDir: {medium: Memory}
+          emptyDir: {medium: Memory, sizeLimit: 16Mi}  # counts toward the memory limit
         - name: scratch  # on disk, because kvctl recover keeps a whole database there
           emptyDir: {}
         {{- with .Values.backups.existingClaim }}
