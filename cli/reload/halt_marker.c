@@ -18,11 +18,13 @@
 struct edit {
     const char *host;
     json_t *change;
-    json_t *added;    /* by halt_marker_add */
+    json_t *added;    /* by halt_marker_add, with all new releases */
     struct err *halt; /* by halt_marker_admit */
 };
 
 typedef void (*edit_cb)(struct edit *edit, json_t *failures);
+typedef bool (*suspect_cb)(const struct edit *edit, const json_t *failures,
+                           const json_t *id);
 
 /* ---- failures ---- */
 
@@ -116,6 +118,69 @@ static json_t *new_inputs(const json_t *change, const char *kind)
         }
     }
     return ids;
+}
+
+static bool lists(const json_t *failure, const char *member, const json_t *id)
+{
+    const json_t *ids = json_object_get(failure, member);
+
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        if (json_equal(json_array_get(ids, i), id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Is the release part of an earlier failure, all of whose releases the change has? */
+static bool failed_before(const struct edit *edit, const json_t *failures,
+                          const json_t *id)
+{
+    for (size_t i = 0; i < json_array_size(failures); i++) {
+        const json_t *failure = json_array_get(failures, i);
+
+        if (json_object_get(failure, "until") == NULL && lists(failure, "releases", id) &&
+            count_shared(failure, edit->change, true) ==
+                json_array_size(json_object_get(failure, "releases"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool was_not_spared(const struct edit *edit, const json_t *failures,
+                           const json_t *id)
+{
+    for (size_t i = 0; i < json_array_size(failures); i++) {
+        if (lists(json_array_get(failures, i), "spared", id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Moves the releases that are not suspect to "spared", unless that would leave none. */
+static bool narrow(const struct edit *edit, const json_t *failures, json_t *added,
+                   suspect_cb is_suspect)
+{
+    const json_t *ids = json_object_get(added, "releases");
+    json_t *suspects = json_array();
+    json_t *spared = json_array();
+    bool found;
+
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        json_t *id = json_array_get(ids, i);
+
+        json_array_append(is_suspect(edit, failures, id) ? suspects : spared, id);
+    }
+    found = json_array_size(suspects) > 0;
+    if (found && json_array_size(spared) > 0) {
+        json_object_set(added, "releases", suspects);
+        json_object_set(added, "spared", spared);
+    }
+    json_decref(suspects);
+    json_decref(spared);
+    return found;
 }
 
 /* ---- the key ---- */
@@ -213,18 +278,16 @@ static int update(const struct halt_marker *marker, edit_cb cb, struct edit *edi
 /* ---- edits ---- */
 
 /* A host has one failure of each kind. A full list gives up one of another change. */
-static void add(struct edit *edit, json_t *failures)
+static void insert(const struct edit *edit, json_t *failures, json_t *added)
 {
     for (size_t i = 0; i < json_array_size(failures); i++) {
         const json_t *failure = json_array_get(failures, i);
 
-        if (!is_own(edit, failure) ||
-            strcmp(kind_of(failure), kind_of(edit->added)) != 0) {
+        if (!is_own(edit, failure) || strcmp(kind_of(failure), kind_of(added)) != 0) {
             continue;
         }
-        if (repeats(edit->added, failure) ||
-            (was_trial(failure) && !was_trial(edit->added) &&
-             halts(failure, edit->change))) {
+        if (repeats(added, failure) ||
+            (was_trial(failure) && !was_trial(added) && halts(failure, edit->change))) {
             return;
         }
         json_array_remove(failures, i);
@@ -237,10 +300,23 @@ static void add(struct edit *edit, json_t *failures)
         }
     }
     if (json_array_size(failures) < FAILURES_MAX) {
-        json_array_append(failures, edit->added);
-    } else if (was_trial(edit->added)) { /* unlike a refusal, it is not repeated */
-        json_array_set(failures, FAILURES_MAX - 1, edit->added);
+        json_array_append(failures, added);
+    } else if (was_trial(added)) { /* unlike a refusal, it is not repeated */
+        json_array_set(failures, FAILURES_MAX - 1, added);
     }
+}
+
+/* A host that is stuck on one layer's release fails again with every change of the other
+ * layers. That says nothing about those changes, so other hosts may try them. */
+static void add(struct edit *edit, json_t *failures)
+{
+    json_t *added = json_copy(edit->added);
+
+    if (!narrow(edit, failures, added, failed_before)) {
+        narrow(edit, failures, added, was_not_spared);
+    }
+    insert(edit, failures, added);
+    json_decref(added);
 }
 
 static void explain(const json_t *failure, struct err *err)

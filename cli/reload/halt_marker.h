@@ -11,6 +11,10 @@
  * outlives its host. With "until":REVISION, a failure halts only changes that were read
  * before that revision.
  *
+ * If some of the new releases have already failed without the others, the others are
+ * listed in "spared" instead, and halt no host. They stay there when the failed releases
+ * are replaced by ones that fail too.
+ *
  * kvctl 0.5.0 reads and writes only the first two members, and is halted if CAUSE equals
  * its own. They repeat the latest failure.
  *

@@ -591,3 +591,27 @@ Test(model, a_trial_that_fails_before_the_cluster_responds_halts_the_rollout)
     require(others_run("main=r1;"), "the rollout is not halted");
     end_story();
 }
+
+Test(model, a_host_that_is_stuck_in_one_layer_halts_no_other_layer)
+{
+    int halted = 0;
+
+    begin_story(LAYER_RELEASES, LAYER_RELEASES, false);
+    pause_ms(15000);
+    for (int i = 0; i < 3; i++) {
+        publish(1, i == 1 ? "crash" : "refuse");
+        pause_ms(15000);
+        publish(0, "");
+        pause_ms(40000);
+        require(others_run(join("main=", source_of(0, "main")).text),
+                "the failure of another layer halts the rollout");
+    }
+    publish(0, "crash");
+    pause_ms(60000);
+    for (running->host = 1; running->host < HOSTS; running->host++) {
+        halted += status_of_host().halted;
+    }
+    running->host = 0;
+    require(halted == 1, "a failure does not halt the rollout");
+    end_story();
+}
