@@ -132,8 +132,8 @@ static int send(struct session *session, const struct catalog *catalog,
     return rc;
 }
 
-/* Returns the step to wait for. Hosts that lost their own pointer get the default
- * release. */
+/* Returns the step to wait for. Hosts that lost their pointer get the default release,
+ * unless another pointer applies to them. */
 static struct release_step outcome_of(const struct switching *done)
 {
     const struct release_switch *record = &done->record;
@@ -155,10 +155,13 @@ static enum exit_code wait_for_hosts(struct session *session, const char *prefix
                                      const struct switching *done, int64_t wait_ms,
                                      struct err *err)
 {
+    const struct release_switch *record = &done->record;
     struct release_step step = outcome_of(done);
+    bool withdraws = record->back.id.len > 0 || record->steps[0].to.len == 0;
 
     return wait_ms > 0 && step.to.len > 0
-               ? release_wait(session, prefix, &step, clock_after(wait_ms), err)
+               ? release_wait_withdrawn(session, prefix, &step, withdraws ? record : NULL,
+                                        clock_after(wait_ms), err)
                : EXIT_OK;
 }
 
@@ -255,16 +258,17 @@ static size_t switches_since(const struct release_pointers *pointers,
     return pointers->n_log;
 }
 
-/* Returns the pointer activated last. Pointers that kvctl undo restored share a
- * revision. */
-static const struct release_pointer *newest(const struct release_pointers *pointers)
+/* Returns the pointer activated last, except those to the ignored release. Pointers that
+ * kvctl undo restored share a revision. */
+static const struct release_pointer *newest(const struct release_pointers *pointers,
+                                            struct slice ignored)
 {
     const struct release_pointer *found = NULL;
 
     for (size_t i = 0; i < pointers->n; i++) {
         const struct release_pointer *pointer = &pointers->items[i];
 
-        if (pointer->name.id.len > 0 &&
+        if (pointer->name.id.len > 0 && !slice_eq(pointer->name.id, ignored) &&
             (found == NULL || pointer->rev > found->rev ||
              (pointer->rev == found->rev &&
               switches_since(pointers, pointer) < switches_since(pointers, found)))) {
@@ -306,6 +310,38 @@ static int find_target(const struct catalog *catalog, const char *prefix,
     return rc;
 }
 
+/* The operator may have meant the current release, without knowing of the canary. */
+static void explain_withdrawal(const struct switching *done, const char *prefix)
+{
+    const struct release_pointer *next = newest(done->before, done->record.back.id);
+    char *assigned, *id;
+
+    if (next == NULL) {
+        return;
+    }
+    assigned = mem_strdup("");
+    for (size_t i = 0; i < done->record.n_after; i++) {
+        const struct release_pointer *pointer = &done->record.after[i];
+        char *who = quote_unless_plain(pointer->who);
+        char *before = assigned;
+
+        id = switching_id_text(pointer->name.id);
+        assigned = mem_printf("%s%s%s (%s%s)", before, i > 0 ? ", " : "", id,
+                              pointer->who.len > 0 ? "@" : "current",
+                              pointer->who.len > 0 ? who : "");
+        free(id);
+        free(before);
+        free(who);
+    }
+    id = switching_id_text(next->name.id);
+    fprintf(stderr,
+            "warning: only a canary was withdrawn; the hosts now get %s. To roll back %s "
+            "too: kvctl release rollback %s\n",
+            assigned, id, prefix);
+    free(id);
+    free(assigned);
+}
+
 static int roll_back(struct session *session, const char *prefix,
                      const struct switch_options *options, struct switching *plan,
                      struct err *err)
@@ -322,7 +358,7 @@ static int roll_back(struct session *session, const char *prefix,
     if (rc != 0) {
         return rc;
     }
-    last = newest(&catalog.pointers);
+    last = newest(&catalog.pointers, slice_of(NULL, 0));
     if (last == NULL) {
         return err_set(err, ERR_NOT_FOUND, "nothing is released under %s", prefix);
     }
@@ -336,7 +372,12 @@ static int roll_back(struct session *session, const char *prefix,
     }
     switching_plan_rollback(plan, &catalog.pointers, last->name, to, slice_str(message),
                             &session->arena);
-    return send(session, &catalog, info, plan, options->strict, err);
+    rc = send(session, &catalog, info, plan, options->strict, err);
+    if (rc == 0 && catalog_is_for_canaries(&plan->record)) {
+        fflush(session->printer.out);
+        explain_withdrawal(plan, prefix);
+    }
+    return rc;
 }
 
 static enum exit_code run_rollback(struct session *session, const void *values,
@@ -374,6 +415,9 @@ const struct command command_release_rollback = {
                "are no longer the ones that the hosts ran. It works when the database\n"
                "is full. If a prefix quota is full, older records of the release log\n"
                "make room for the rollback.\n\n"
+               "If the release is only on canaries, the command withdraws it there and\n"
+               "leaves the current release in place. That does not mark a release that\n"
+               "has been current as rolled back.\n\n"
                "Example:\n"
                "  kvctl release rollback /app --message \"fails on web-3\"\n",
     .specs = rollback_specs,

@@ -355,17 +355,51 @@ bool catalog_is_live(const struct release_pointers *pointers, struct slice id)
     return false;
 }
 
+bool catalog_is_for_canaries(const struct release_switch *done)
+{
+    for (size_t i = 0; i < done->n_steps; i++) {
+        if (done->steps[i].who.len == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool catalog_reinstates(const struct release_pointers *pointers,
+                        const struct release_step *step)
+{
+    return step->to.len > 0 &&
+           (step->who.len == 0 || catalog_is_live(pointers, step->to));
+}
+
+static bool was_current(const struct release_pointers *pointers, struct slice id)
+{
+    for (size_t i = 0; i < pointers->n_log; i++) {
+        for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
+            const struct release_step *step = &pointers->log[i].steps[j];
+
+            if (step->who.len == 0 &&
+                (slice_eq(step->to, id) || slice_eq(step->from, id))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 const struct release_switch *catalog_find_rollback(
     const struct release_pointers *pointers, struct slice id)
 {
     for (size_t i = 0; i < pointers->n_log; i++) {
         const struct release_switch *done = &pointers->log[i];
 
-        if (slice_eq(done->back.id, id)) {
+        if (slice_eq(done->back.id, id) &&
+            !(catalog_is_for_canaries(done) && was_current(pointers, id))) {
             return done;
         }
         for (size_t j = 0; j < done->n_steps; j++) {
-            if (slice_eq(done->steps[j].to, id)) {
+            if (slice_eq(done->steps[j].to, id) &&
+                catalog_reinstates(pointers, &done->steps[j])) {
                 return NULL;
             }
         }

@@ -52,8 +52,17 @@ int catalog_sum(struct client *client, const struct release_pointers *pointers,
 /* Does any pointer name this release? */
 bool catalog_is_live(const struct release_pointers *pointers, struct slice id);
 
+/* Did the switch leave the pointer of all hosts alone? */
+bool catalog_is_for_canaries(const struct release_switch *done);
+
+/* Does the step override an earlier rollback of its release? One for canaries does so
+ * only until they are withdrawn. */
+bool catalog_reinstates(const struct release_pointers *pointers,
+                        const struct release_step *step);
+
 /* Returns the switch that rolled this release back, or NULL if there is none or the
- * release was activated again. */
+ * release was reinstated. A rollback on canaries alone does not count against a release
+ * that has been current. */
 const struct release_switch *catalog_find_rollback(
     const struct release_pointers *pointers, struct slice id);
 

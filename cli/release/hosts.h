@@ -72,6 +72,13 @@ enum exit_code release_wait(struct session *session, const char *prefix,
                             const struct release_step *step, int64_t until_ms,
                             struct err *err);
 
+/* Like release_wait, and also for the hosts that lost their pointer in the switch
+ * `withdrawal` (or NULL), whichever pointer they follow now. */
+enum exit_code release_wait_withdrawn(struct session *session, const char *prefix,
+                                      const struct release_step *step,
+                                      const struct release_switch *withdrawal,
+                                      int64_t until_ms, struct err *err);
+
 /* Like release_wait, for all hosts and all changes so far, including those of keys that
  * templates read. Writes the key HOSTS_SYNC, and prints only warnings. */
 enum exit_code release_wait_all(struct session *session, const char *prefix,

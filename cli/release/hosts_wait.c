@@ -26,8 +26,9 @@
 
 struct wait {
     struct session *session;
-    const struct release_step *step; /* NULL: all hosts */
-    int64_t sync_rev;                /* of HOSTS_SYNC; 0: it was not written */
+    const struct release_step *step;         /* NULL: all hosts */
+    const struct release_switch *withdrawal; /* or NULL */
+    int64_t sync_rev;                        /* of HOSTS_SYNC; 0: it was not written */
     int64_t began_rev;
     int64_t noticed_ms;  /* from then on, an old report without a revision counts */
     int64_t returned_ms; /* until then, an unreachable host may only be reconnecting */
@@ -40,6 +41,7 @@ struct tally {
     size_t done;
     size_t unconfirmed; /* of all, they report no revision */
     size_t unreachable;
+    bool mixed;                       /* some are assigned another release instead */
     const struct host_info *rejected; /* a host that rejected it */
     const struct host_info *pending;  /* a host whose files are not current */
     const struct host_info *missing;  /* an unreachable host */
@@ -98,6 +100,22 @@ static void count_host(struct wait *wait, const struct hosts *hosts,
     }
 }
 
+/* Did the withdrawal remove a pointer that took precedence over the host's present one?
+ */
+static bool has_lost_pointer(const struct wait *wait, const struct host_info *info)
+{
+    for (size_t i = 0; wait->withdrawal != NULL && i < wait->withdrawal->n_steps; i++) {
+        const struct release_step *step = &wait->withdrawal->steps[i];
+        unsigned rank = host_rank(&info->host, step->who);
+
+        if (step->to.len == 0 && rank > 0 &&
+            rank < host_rank(&info->host, info->pointer->who)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* pointer NULL: all hosts that are assigned a release. */
 static struct tally count(struct wait *wait, const struct hosts *hosts,
                           const struct release_pointer *pointer, int64_t now_ms)
@@ -107,10 +125,12 @@ static struct tally count(struct wait *wait, const struct hosts *hosts,
     for (size_t i = 0; i < hosts->n; i++) {
         const struct host_info *info = &hosts->items[i];
 
-        if (info->pointer == NULL || (pointer != NULL && info->pointer != pointer)) {
+        if (info->pointer == NULL || (pointer != NULL && info->pointer != pointer &&
+                                      !has_lost_pointer(wait, info))) {
             continue;
         }
         if (info->connected) {
+            tally.mixed |= pointer != NULL && !slice_eq(info->assigned, pointer->name.id);
             count_host(wait, hosts, info, now_ms, &tally);
         } else {
             tally.unreachable++;
@@ -209,9 +229,10 @@ static bool decide(struct wait *wait, const struct hosts *hosts, int64_t now_ms,
     const struct release_step *step = wait->step;
     const struct release_pointer *pointer =
         step != NULL ? pointer_of(&hosts->pointers, step) : NULL;
-    char *id =
-        step != NULL ? switching_id_text(step->to) : mem_strdup("the configuration");
     struct tally tally = count(wait, hosts, pointer, now_ms);
+    char *id = step == NULL  ? mem_strdup("the configuration")
+               : tally.mixed ? mem_strdup("the assigned release")
+                             : switching_id_text(step->to);
     bool decided = true;
 
     *code = EXIT_HOST;
@@ -327,7 +348,16 @@ enum exit_code release_wait(struct session *session, const char *prefix,
                             const struct release_step *step, int64_t until_ms,
                             struct err *err)
 {
-    struct wait wait = {.session = session, .step = step, .until_ms = until_ms};
+    return release_wait_withdrawn(session, prefix, step, NULL, until_ms, err);
+}
+
+enum exit_code release_wait_withdrawn(struct session *session, const char *prefix,
+                                      const struct release_step *step,
+                                      const struct release_switch *withdrawal,
+                                      int64_t until_ms, struct err *err)
+{
+    struct wait wait = {
+        .session = session, .step = step, .withdrawal = withdrawal, .until_ms = until_ms};
 
     return run(&wait, prefix, err);
 }

@@ -114,6 +114,14 @@ static struct slice sum_after(const struct release_switch *done,
     return slice_of(NULL, 0);
 }
 
+/* The modes of a deleted release are unknown. */
+static bool may_have_same_modes(const struct import_plan *plan,
+                                const struct release_info *info)
+{
+    return info->manifest.revision == 0 ||
+           slice_eq(info->manifest.modes, plan->contents.modes);
+}
+
 static int refuse_rolled_back(const struct import_plan *plan,
                               const struct release_switch *done, bool stored,
                               struct err *err)
@@ -132,7 +140,33 @@ static int refuse_rolled_back(const struct import_plan *plan,
     return rc;
 }
 
-/* Refuses files that were rolled back, under any ID. */
+/* Checks whether these files have been current, under any ID. */
+static int were_current(struct import_plan *plan, bool *found, struct err *err)
+{
+    const struct release_pointers *pointers = &plan->pointers;
+    int rc = 0;
+
+    *found = false;
+    for (size_t i = 0; i < pointers->n_log; i++) {
+        const struct release_switch *done = &pointers->log[i];
+
+        for (size_t j = 0; rc == 0 && !*found && j < done->n_steps; j++) {
+            const struct release_step *step = &done->steps[j];
+            struct release_info info;
+
+            if (step->who.len == 0 &&
+                slice_eq(sum_after(done, step), plan->contents.sum)) {
+                rc = catalog_read_one(plan->import->client, pointers, step->to,
+                                      &plan->import->session->arena, &info, err);
+                *found = rc == 0 && may_have_same_modes(plan, &info);
+            }
+        }
+    }
+    return rc;
+}
+
+/* Refuses files that were rolled back, under any ID, by the rules of
+ * catalog_find_rollback. */
 static int check_rolled_back(struct import_plan *plan, struct err *err)
 {
     const struct release_pointers *pointers = &plan->pointers;
@@ -141,9 +175,11 @@ static int check_rolled_back(struct import_plan *plan, struct err *err)
     for (size_t i = 0; i < pointers->n_log; i++) {
         const struct release_switch *done = &pointers->log[i];
         struct release_info info;
+        bool spared = false;
 
         for (size_t j = 0; j < done->n_steps && done->back.id.len == 0; j++) {
-            if (slice_eq(sum_after(done, &done->steps[j]), sum)) {
+            if (slice_eq(sum_after(done, &done->steps[j]), sum) &&
+                catalog_reinstates(pointers, &done->steps[j])) {
                 return 0;
             }
         }
@@ -153,12 +189,14 @@ static int check_rolled_back(struct import_plan *plan, struct err *err)
             int rc = catalog_read_one(plan->import->client, pointers, done->back.id,
                                       &plan->import->session->arena, &info, err);
 
+            if (rc == 0 && catalog_is_for_canaries(done)) {
+                rc = were_current(plan, &spared, err);
+            }
             if (rc != 0) {
                 return rc;
             }
-            if ((done->back.sum.len > 0 || slice_eq(info.manifest.sum, sum)) &&
-                (info.manifest.revision == 0 ||
-                 slice_eq(info.manifest.modes, plan->contents.modes))) {
+            if (!spared && (done->back.sum.len > 0 || slice_eq(info.manifest.sum, sum)) &&
+                may_have_same_modes(plan, &info)) {
                 return refuse_rolled_back(plan, done, info.files > 0, err);
             }
         }

@@ -64,7 +64,7 @@ bool rollout_status(const struct rollout *r, struct host_status *status)
         r->reading == READING_FAILED ? &r->unreadable : &r->wanted;
     bool broken = r->phase == PHASE_BROKEN || r->phase == PHASE_RECOVERY;
 
-    *status = (struct host_status){.now = broken ? &nothing : &r->now,
+    *status = (struct host_status){.now = broken || !is_started(r) ? &nothing : &r->now,
                                    .wanted = &r->now,
                                    .why = difference(r, is_late(r))};
     if (verdict->state != HOST_RUNS) {
@@ -87,5 +87,6 @@ bool rollout_status(const struct rollout *r, struct host_status *status)
     status->now_why = difference(r, lacks_refresh(r));
     status->now_revision =
         *status->now_why == '\0' && r->phase != PHASE_TRIAL ? status->revision : 0;
-    return r->reading != READING_NONE && is_started(r);
+    return r->reading != READING_NONE &&
+           (is_started(r) || verdict->state == HOST_REFUSED);
 }

@@ -15,6 +15,9 @@ from support.cli import CONDITION, ERROR, INPUT, OK
 from support.cli_release import P, Case
 from support.cli_servers import needs_managed
 
+WITHDRAWN = ("warning: only a canary was withdrawn; the hosts now get %s. To roll back %s too: "
+             "kvctl release rollback /app\n")
+
 
 class Scenarios(Case):
     def test_preview_release_and_roll_back(self):
@@ -164,6 +167,36 @@ class Imports(Case):
         self.kvctl("release", "switch", P, "v3")
         self.assertIn("v3 has the same", self.import_release())
 
+    def test_a_withdrawn_canary_does_not_reinstate_a_release(self):
+        for number in (0, 1, 2):
+            self.port(number)
+            self.import_release("--release-id", "v%d" % number)
+        self.kvctl("release", "rollback", P)
+        self.kvctl("release", "switch", P, "v2", "--to", "web-1")
+        self.import_release("--dry-run")
+        self.kvctl("release", "switch", P, "none", "--to", "web-1")
+        self.assertIn("rolled back as v2", self.import_release(code=CONDITION))
+        self.assertIn("from v1 back to v0", self.kvctl("release", "rollback", P))
+
+    def test_a_withdrawn_canary_does_not_condemn_a_former_release(self):
+        for number in (0, 1, 2):
+            self.port(number)
+            self.import_release("--release-id", "v%d" % number)
+        self.kvctl("release", "switch", P, "v0", "--to", "eu")
+        self.port(1)
+        for name in ("v1", "revert"):
+            self.import_release("--release-id", name, "--to", "canary")
+            self.assertIn(WITHDRAWN % ("v2 (current), v0 (@eu)", "v0"),
+                          self.kvctl("release", "rollback", P))
+        self.import_release("--to", "canary", "--dry-run")
+        os.chmod(self.path("conf/server.conf"), 0o755)
+        self.import_release("--release-id", "modes", "--to", "canary")
+        self.kvctl("release", "rollback", P)
+        self.assertIn("rolled back as modes", self.import_release("--to", "eu", code=CONDITION))
+        self.assertIn(WITHDRAWN % ("v2 (current)", "v2"), self.kvctl("release", "rollback", P))
+        self.prints("switched /app/current from v2 back to v1, at revision REV\n",
+                    "release", "rollback", P)
+
     def test_an_abbreviated_id_reactivates_nothing(self):
         for number in (1, 2):
             self.port(number)
@@ -201,7 +234,8 @@ class Imports(Case):
             self.port(number)
             self.import_release("--release-id", "r%d" % number, *who)
         self.delete_and_undo()
-        self.prints("switched /app/current@eu from r3 back to none, at revision REV\n",
+        self.prints("switched /app/current@eu from r3 back to none, at revision REV\n" +
+                    WITHDRAWN % ("r2 (current)", "r2"),
                     "release", "rollback", P)
 
     def test_some_hosts_first(self):
@@ -220,7 +254,8 @@ class Imports(Case):
         self.assertEqual(self.out("get", "--prefix", P + "/current@", "--count-only"), b"0\n")
         self.port(3)
         self.import_release("--release-id", "v3", "--to", "web-1")
-        self.prints("switched /app/current@web-1 from v3 back to none, at revision REV\n",
+        self.prints("switched /app/current@web-1 from v3 back to none, at revision REV\n" +
+                    WITHDRAWN % ("v2 (current)", "v2"),
                     "release", "rollback", P)
         self.assertEqual(self.current(), "/releases/v2/")
 

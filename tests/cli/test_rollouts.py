@@ -47,6 +47,21 @@ class Failures(RolloutCase):
         self.reports("web-1", release="", wanted="v1", state="failed", why="sh ended with 3")
         self.status(HOST)
 
+    def test_a_refusal_without_a_local_copy_is_reported(self):
+        self.release("v1", "port=9090\n")
+        self.assertEqual(self.host("web-1", "--check", CHECK).wait(), HOST)
+        self.assertIn("web-1  refused v1: 9090 is taken here (runs none)", self.status(HOST))
+
+    def test_wait_includes_a_host_that_falls_back_to_another_canary(self):
+        self.running_host()
+        self.host("web-2", "--label", "eu", "--debounce", "1s")
+        self.runs("web-2", "v1")
+        self.release("v2", "port=2\n", "--to", "eu")
+        self.release("v3", "port=3\n", "--to", "web-2", "--wait", "30s").check_returncode()
+        self.assertIn("the assigned release runs on 2 of 2 hosts",
+                      self.out("release", "rollback", self.prefix, "--wait", "30s"))
+        self.assertEqual(self.read("web-2/server.conf"), "port=2\n")
+
     def test_wait_names_a_host_that_runs_no_release(self):
         self.running_host("--each", program=". $KVD_RELOAD_DIR/server.conf; [ ! -e %s ]"
                           % self.path("down"))

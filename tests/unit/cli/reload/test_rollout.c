@@ -297,7 +297,8 @@ static enum rollout_event_kind perform(enum rollout_action action)
 static void check_report(void)
 {
     struct host_status status;
-    bool down = !w.alive && !w.leftovers && (!w.rules.each || w.code != 0);
+    bool down = !w.alive && !w.leftovers &&
+                (!w.rules.each || w.code != 0 || w.folder.release == 0);
 
     if (!rollout_status(&machine, &status) || machine.shutdown_signal != 0) {
         return;
