@@ -464,18 +464,20 @@ static void end_joining(struct node *node)
              LOG_UINT("members", node->members.n));
 }
 
-/* --force-new-cluster changes the data directory as soon as it is opened. */
+/* --force-new-cluster changes the data directory as soon as it is opened, and restored
+ * data then counts as started. */
 static int open_or_probe(struct node *node, struct err *err)
 {
     const struct config *config = node->config;
 
-    if (!config->force_new_cluster || config->ignore_live_quorum ||
-        node->members.n == 1) {
+    if (config->ignore_live_quorum) {
         return open_directory(node, err);
     }
     node->quorum_probe =
-        quorum_probe_new(node->env, config, &node->members, &node->trust);
-    return 0;
+        config->force_new_cluster && node->members.n > 1
+            ? quorum_probe_new(node->env, config, &node->members, &node->trust)
+            : quorum_probe_for_restore(node->env, config, &node->members, &node->trust);
+    return node->quorum_probe != NULL ? 0 : open_directory(node, err);
 }
 
 static void end_probing(struct node *node)
@@ -542,7 +544,8 @@ int node_load(struct node *node, struct err *err)
     int rc = 0;
 
     if (node->force_err.code != 0) {
-        return err_set(err, node->force_err.code, "%s", node->force_err.text);
+        *err = node->force_err;
+        return err->code;
     }
     if (node->damaged) {
         rc = replaced_set_aside_damaged(node->env->disk, node->config->data_dir, err);

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "node/membership/omitted_members.h"
 #include "node/peer/peer_handshake.h"
 #include "raftlog/link.h"
 
@@ -30,6 +31,7 @@ struct quorum_probe {
     struct env *env;
     const struct config *config;
     const struct membership *members;
+    struct membership *former; /* owns `members` after a restore; otherwise NULL */
     struct peer_trust trust;
     uint64_t deadline_ms;
     uint64_t clusters[LIMIT_MEMBERS]; /* by position in members; 0: no answer */
@@ -142,6 +144,23 @@ struct quorum_probe *quorum_probe_new(struct env *env, const struct config *conf
     return probe;
 }
 
+struct quorum_probe *quorum_probe_for_restore(struct env *env,
+                                              const struct config *config,
+                                              const struct membership *members,
+                                              const struct trust_view *view)
+{
+    struct membership *former = mem_zero(sizeof(*former));
+    struct quorum_probe *probe;
+
+    if (!omitted_members_find(former, members, view, env->disk, config->data_dir)) {
+        free(former);
+        return NULL;
+    }
+    probe = quorum_probe_new(env, config, former, view);
+    probe->former = former;
+    return probe;
+}
+
 bool quorum_probe_continue(struct quorum_probe *probe, uint64_t now_ms)
 {
     bool done = true;
@@ -212,11 +231,37 @@ static bool depends_on_unasked(const struct quorum_probe *probe)
     return quorum_is_alive(&quorum);
 }
 
+static int judge_restore(const struct quorum_probe *probe, struct err *err)
+{
+    char names[NAMES_MAX];
+
+    for (size_t i = 0; i < probe->members->n; i++) {
+        uint64_t cluster = probe->clusters[i];
+
+        if (cluster != 0 && cluster != probe->members->cluster_id &&
+            has_quorum(probe, cluster, names)) {
+            err_set(err, ERR_REFUSED,
+                    "the restored data in %s would start a second cluster, because this "
+                    "member's cluster has a quorum (%s). To repair this member, move "
+                    "that data away, keep the trust directory, and start it under its "
+                    "usual name. To restore the cluster, stop all its members and run "
+                    "kvd init --from. " OVERRIDE,
+                    probe->config->data_dir, names);
+            err->cause = QUORUM_PROBE_CAUSE_FINAL;
+            return ERR_REFUSED;
+        }
+    }
+    return 0;
+}
+
 int quorum_probe_result(const struct quorum_probe *probe, struct err *err)
 {
     const struct membership *members = probe->members;
     char names[NAMES_MAX];
 
+    if (probe->former != NULL) {
+        return judge_restore(probe, err);
+    }
     if (has_quorum(probe, members->cluster_id, names)) {
         return err_set(err, ERR_REFUSED,
                        "--force-new-cluster: the quorum is not lost, because other "
@@ -249,6 +294,10 @@ void quorum_probe_free(struct quorum_probe *probe)
 {
     for (size_t i = 0; probe != NULL && i < probe->n_requests; i++) {
         close_request(&probe->requests[i]);
+    }
+    if (probe != NULL && probe->former != NULL) {
+        membership_close(probe->former);
+        free(probe->former);
     }
     free(probe);
 }

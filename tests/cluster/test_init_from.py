@@ -518,6 +518,30 @@ class Authorities(Case):
         eventually("it takes the newer file", lambda: read(outdated.trust_dir + "/ca.crt") == cas)
         self.assertEqual(read(current.trust_dir + "/ca.crt"), cas)
 
+    def test_a_snapshot_on_one_member_starts_no_second_cluster(self) -> None:
+        m1, m2, m3 = self.start(3)
+        backup = self.save()
+        m1.client.put(b"key", b"later")
+
+        def restore() -> None:
+            stop(m3)
+            shutil.rmtree(m3.data_dir)
+            m3.kvctl("snapshot", "restore", backup, "--data-dir", m3.data_dir, "--name", m3.name)
+            self.cluster.start(m3)
+
+        restore()
+        self.assertEqual(m3.process.wait(SECONDS), 2)
+        self.assertIn("would start a second cluster", m3.log_text())
+        shutil.rmtree(m3.data_dir)
+        self.cluster.start(m3)
+        self.cluster.wait_voter(m3)
+        self.assertEqual(self.value(m3, m3), "later")
+
+        stop(m1, m2)
+        restore()
+        self.cluster.wait_ready(m3)
+        self.assertEqual(m3.client.get(b"key").value, b"value")
+
 
 class Survivors(Case):
     def test_a_quorum_or_a_better_survivor_answers(self) -> None:
