@@ -76,6 +76,55 @@ static bool source_has_changed(struct installation *in)
     return now[0] != '\0' && strcmp(now, before) != 0;
 }
 
+static bool is_before(struct timespec a, struct timespec b)
+{
+    return a.tv_sec != b.tv_sec ? a.tv_sec < b.tv_sec : a.tv_nsec < b.tv_nsec;
+}
+
+/* Moving a directory changes only its own ctime, while deleting from it sets both times.
+ */
+static bool was_added(const FTSENT *entry, struct timespec since)
+{
+    const struct stat *facts = entry->fts_statp;
+
+    if (entry->fts_info == FTS_D) {
+        return is_before(since, facts->st_ctim) &&
+               is_before(facts->st_mtim, facts->st_ctim);
+    }
+    return entry->fts_info == FTS_F && facts->st_size > 0 &&
+           is_before(since, facts->st_ctim);
+}
+
+/* Once the recovered member has started, the fingerprint can differ because the member
+ * writes its own backups to the source and prunes others. Only additions count then. */
+static bool source_has_additions(struct installation *in)
+{
+    char *const roots[] = {arena_text(&in->arena, in->options.from), NULL};
+    bool has_additions = false;
+    uint64_t cluster;
+    uint64_t member;
+    struct stat record;
+    const char *own;
+    FTSENT *entry;
+    FTS *walk;
+
+    if (stat(installation_printf(in, "%s/" RECORD_FILE, in->trust_dir), &record) != 0 ||
+        member_dir_identity(in->data_dir, &cluster, &member, &(struct err){0}) != 0 ||
+        (walk = fts_open(roots, FTS_LOGICAL | FTS_NOCHDIR, NULL)) == NULL) {
+        return true;
+    }
+    own = installation_printf(in, "-%016" PRIx64, cluster);
+    for (int n = 0; n < FINGERPRINT_ENTRIES && (entry = fts_read(walk)) != NULL; n++) {
+        if (!is_searched(entry) || strstr(entry->fts_name, own) != NULL) {
+            fts_set(walk, entry, FTS_SKIP);
+        } else {
+            has_additions |= was_added(entry, record.st_mtim);
+        }
+    }
+    fts_close(walk);
+    return has_additions;
+}
+
 /* ---- the command ---- */
 
 static bool differs(const char *given, const char *recorded, const char *edited)
@@ -135,7 +184,8 @@ static bool repeats_recovery(struct installation *in)
     if (here->trust->founding != NULL) {
         return !source_has_changed(in);
     }
-    return !here->record.done && here->trust->peers->n_members == 1;
+    return !here->record.done && here->trust->peers->n_members == 1 &&
+           !(source_has_changed(in) && source_has_additions(in));
 }
 
 /* Any token can complete an interrupted join. */

@@ -777,6 +777,25 @@ class Interruptions(Case):
         output = m1.set_up("init", "--from-survivor").stdout
         self.assertRegex(output, "(?s)continues an interrupted kvd init --from .*has later writes")
 
+    def test_a_repeated_restore_reads_only_a_source_with_additions_again(self) -> None:
+        (m1,) = self.start(1)
+        eventually("a backup", lambda: is_archived(m1, 2))
+        m1.terminate()
+        other = copy(m1.backup_dir)
+        source = ("init", "--from", m1.backup_dir)
+        self.bring_up(m1, *source)
+        revision = m1.client.put(b"key", b"later")
+        eventually("its own backup", lambda: is_archived(m1, revision))
+        m1.terminate()
+        # As after Ctrl-C while the command waits for the service.
+        record = pathlib.Path(m1.trust_dir, "setup")
+        times = record.stat()
+        record.write_bytes(record.read_bytes().replace(b'"done": true', b'"done": false'))
+        os.utime(record, ns=(times.st_atime_ns, times.st_mtime_ns))
+        self.assertIn("Would complete the interrupted", m1.set_up(*source, "--dry-run").stdout)
+        os.rename(other, m1.backup_dir + "/other")
+        self.assertIn("Would set aside", m1.set_up(*source, "--dry-run").stdout)
+
     def test_a_replaced_configuration_file_costs_no_data(self) -> None:
         (m1,) = self.start(1)
         backup = self.save()
