@@ -19,6 +19,13 @@ void context_mark_free(struct context_mark *mark);
 /* Restricts a new client. */
 void context_mark_apply(const struct context_mark *mark, struct client *client);
 
+/* Whether a restricted client would reject some cluster. */
+bool context_mark_restricts(const struct context_mark *mark);
+
+/* How to return to that cluster if a restricted client rejects it; otherwise NULL. */
+const char *context_mark_rejection(const struct context_mark *mark,
+                                   const struct sighting *seen);
+
 /* Stores a recovery that the client has found. It may wait a second for a request, and
  * ignores failures. Only one thread may call it at a time. canceled may be NULL. */
 void context_mark_update(struct context_mark *mark, struct client *client,

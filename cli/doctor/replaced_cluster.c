@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/local_time.h"
 #include "base/mem.h"
+#include "cli/context_mark.h"
 #include "cli/doctor/certificates.h"
 #include "cli/doctor/checkup.h"
 #include "cli/doctor/quorum_proof.h"
@@ -360,6 +361,31 @@ static void judge(const struct sources *sources, const struct sources *probes,
     }
 }
 
+/* Doctor's own connections are not restricted like those of other commands. */
+static void check_context(const struct sources *sources, const struct session *session,
+                          struct findings *out)
+{
+    for (size_t i = 0; context_mark_restricts(session->mark) && i < sources->n; i++) {
+        struct source *source = &sources->items[i];
+        struct sighting seen;
+        const char *remedy;
+
+        if (checkup_of(source)->quotas == NULL || sources_is_foreign(sources, source)) {
+            continue;
+        }
+        seen = ask_origin(source);
+        remedy = context_mark_rejection(session->mark, &seen);
+        if (remedy != NULL) {
+            findings_add(out, FINDING_SECOND_CLUSTER,
+                         mem_printf("other commands with this context refuse this "
+                                    "cluster, because the context has used a recovery "
+                                    "that replaced it; to return to it deliberately, %s",
+                                    remedy));
+        }
+        return;
+    }
+}
+
 void replaced_cluster_check(const struct sources *sources, const struct session *session,
                             struct findings *out)
 {
@@ -368,6 +394,7 @@ void replaced_cluster_check(const struct sources *sources, const struct session 
     struct sources probes;
 
     check_sources(sources, out);
+    check_context(sources, session, out);
     check_refusals(sources, &session->settings, out);
     if (!session->settings.fixed_endpoints && sources->members != NULL &&
         sources->members->header != NULL) {

@@ -174,6 +174,19 @@ void context_mark_apply(const struct context_mark *mark, struct client *client)
     }
 }
 
+bool context_mark_restricts(const struct context_mark *mark)
+{
+    return mark != NULL && mark->restricts && mark->value.rank != 0;
+}
+
+const char *context_mark_rejection(const struct context_mark *mark,
+                                   const struct sighting *seen)
+{
+    return context_mark_restricts(mark) && recovery_mark_rejects(&mark->value, seen)
+               ? mark->remedy
+               : NULL;
+}
+
 /* ---- following a recovery ---- */
 
 static bool is_context_endpoint(const struct context_mark *mark, const char *endpoint)

@@ -131,6 +131,7 @@ class Disasters(unittest.TestCase):
                                      check=False)
             remedy = re.search(r"replaced this cluster.* delete (\S+)", refused.stderr)
             self.assertTrue(remedy, refused.stderr)
+            self.assertIn(remedy[1], site.app.kvctl("doctor", check=False).stdout)
             site.app.kvctl("get", "/site/key", "--context", "app", "--endpoints", m2.client_url)
             eventually("the host refuses it too", lambda: "replaced this" in str(site.host.errors))
             self.assertIsNone(m2.client.get(b"/site/key"))
