@@ -78,6 +78,23 @@ static void add_members_of_data(struct recovery *r)
     }
 }
 
+/* Whether it is this machine's member, which the recovery gives another address. */
+static bool is_predecessor(struct installation *in, const struct old_member *member)
+{
+    const struct setup_record *first = &in->here.record;
+    uint64_t cluster;
+    uint64_t id;
+
+    if (member->running && !replacement_is_running(in)) {
+        return false; /* this machine has a copy of its files */
+    }
+    if (member_dir_identity(in->data_dir, &cluster, &id, &(struct err){0}) == 0) {
+        return id == member->is.id;
+    }
+    return in->here.has_record && !plan_recovers(first->goal) &&
+           strcmp(first->name, member->is.name) == 0;
+}
+
 static void report_members(struct recovery *r)
 {
     struct installation *in = r->in;
@@ -99,7 +116,7 @@ static void report_members(struct recovery *r)
 
         if (strcmp(member->is.peer_url, own) == 0) {
             has_moved = false;
-        } else {
+        } else if (!is_predecessor(in, member)) {
             has_running |= member->running;
             names = names != NULL ? installation_printf(in, "%s, %s", names, name) : name;
         }

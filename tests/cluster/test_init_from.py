@@ -564,6 +564,9 @@ class Survivors(Case):
         self.assertRegex(m2.set_up("init", "--from-survivor", "--dry-run").stdout,
                          "has revision %d" % revision)
         stop(m2)
+        self.assertNotRegex(run([m2.server, "init", "--dir", m2.dir, "--from-survivor", "--dry-run",
+                                 "--peer-port", str(m3.peer_url.rpartition(":")[2])],
+                                m2.environment).stdout, "Dropped members: [^.]*m2")
         data = files(m2.data_dir)
         output = self.bring_up(m2, "init", "--from-survivor").stdout
         self.assertRegex(output, "has revision %d of " % revision)
