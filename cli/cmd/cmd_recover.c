@@ -305,6 +305,8 @@ const struct command command_recover = {
         "of locks are skipped and counted. If the source has no such key, kvctl\n"
         "exits with code 4. End a folder's prefix with a slash: /app/web also\n"
         "matches /app/web-dev/.\n\n"
+        "--at includes the writes of that second, so give a time before the first\n"
+        "bad write.\n\n"
         "With --exact, the prefix becomes equal to that state, even an empty one.\n"
         "Locks, keys that have or had a lease, and kvd's own records are skipped.\n"
         "kvctl first prints the plan and the commands that revert and resume it. If\n"
