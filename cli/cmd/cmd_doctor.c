@@ -13,6 +13,7 @@
 #include "cli/doctor/replaced_cluster.h"
 #include "cli/doctor/restorable.h"
 #include "cli/print/print_ops.h"
+#include "node/backup/backup_test_copy.h"
 
 #define CHECKED "Checked: names and ports, TLS, authentication, leader, alarms, quota"
 #define REPORTED                                                                         \
@@ -99,6 +100,15 @@ static void print_recoveries(struct printer *p, const struct sources *sources)
                     recovery->from_survivor ? "a survivor" : "a backup",
                     recovery->revision);
         }
+    }
+    if (source != NULL && source->recoveries[source->n_recoveries - 1]->n_originals > 0) {
+        fprintf(p->out,
+                "This cluster is a test copy, so a restore prefers the original's "
+                "backups to its own. %s\n",
+                certificates_are_managed(sources)
+                    ? TEST_COPY_REMEDY
+                    : "To keep it as production once the original is gone, recover it "
+                      "from one member as after quorum loss, with --force-new-cluster.");
     }
 }
 

@@ -25,7 +25,8 @@ static const struct {
          "that of the latest recovery, which kvctl doctor shows on each machine. Save "
          "any writes that you need from the others (kvctl snapshot save), stop kvd on "
          "their members, and add those with kvctl invite and kvd join, or with an empty "
-         "--data-dir and kvctl member add."},
+         "--data-dir and kvctl member add. If you keep an older cluster, run kvctl "
+         "revision advance --yes there, so that fencing tokens keep increasing."},
     [FINDING_ORIGINAL] =
         {"other-cluster",
          "That is expected for a test copy, as in a restore drill. If one cluster "

@@ -21,6 +21,8 @@
 #include "cli/trust/locked_dir.h"
 #include "rpc.pb-c.h"
 
+#define TIMELINES_MS 5000
+
 #define CHECK_MS 2000
 
 const char *admin_context_name(struct installation *in)
@@ -279,6 +281,37 @@ int admin_check_ready(struct installation *in, struct err *err)
         client_close(client);
     }
     return rc;
+}
+
+static const Kvd__V1__ListTimelinesResponse *ask_timelines(struct installation *in,
+                                                           const struct endpoint *url)
+{
+    Kvd__V1__ListTimelinesRequest request = KVD__V1__LIST_TIMELINES_REQUEST__INIT;
+    const Kvd__V1__ListTimelinesResponse *response;
+    struct client *client;
+    struct err why;
+    int rc;
+
+    if (admin_connect(in, url, TIMELINES_MS, &client, &why) != 0) {
+        return NULL;
+    }
+    rc = client_call(client, &client_list_timelines, &request.base, &in->arena, &response,
+                     &why);
+    client_close(client);
+    return rc == 0 && response->header != NULL ? response : NULL;
+}
+
+/* The first endpoint is this member's own, which runs only if it is packaged. */
+const Kvd__V1__ListTimelinesResponse *admin_list_timelines(struct installation *in)
+{
+    struct endpoint *all = arena_alloc(&in->arena, LIMIT_ENDPOINTS * sizeof(*all));
+    int n = endpoint_parse_list(admin_endpoints(in), all, LIMIT_ENDPOINTS, NULL);
+    const Kvd__V1__ListTimelinesResponse *response = NULL;
+
+    for (int i = 1; response == NULL && i <= n; i++) {
+        response = ask_timelines(in, &all[i % n]);
+    }
+    return response;
 }
 
 void admin_explain(struct installation *in)

@@ -3,6 +3,7 @@
 #define KVD_CLI_SETUP_ADMIN_H
 
 #include "cli/setup/installation.h"
+#include "history.pb-c.h"
 
 #define ADMIN_USER "root"
 
@@ -31,6 +32,9 @@ int admin_connect(struct installation *in, const struct endpoint *endpoint,
 
 /* The endpoints that the context last knew, or "". */
 const char *admin_endpoints(struct installation *in);
+
+/* Asks each of those endpoints until one responds with a header. NULL if none does. */
+const Kvd__V1__ListTimelinesResponse *admin_list_timelines(struct installation *in);
 
 /* Succeeds if this member is a voter and serves a linearizable read with the context. */
 int admin_check_ready(struct installation *in, struct err *err);

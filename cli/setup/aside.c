@@ -7,11 +7,8 @@
 
 #include "base/comma_list.h"
 #include "base/minmax.h"
-#include "cli/lib/client.h"
 #include "cli/setup/admin.h"
 #include "node/offline/state_facts.h"
-
-#define ASK_MS 5000
 
 /* ---- comparing ---- */
 
@@ -154,8 +151,23 @@ const char *aside_describe(struct installation *in, const char *dir, const char 
     }
     text = installation_printf(in, "The old data %s.\n",
                                state_verdict(in, old, verdict, shared));
+    /* A test copy has advanced its revision, even if no client wrote to it. */
+    if (verdict == ASIDE_LATER && in->goal == GOAL_RESTORE &&
+        in->here.record.recovery == RECOVERY_TEST_COPY) {
+        text = "The old data is an earlier test copy's. Anything that clients wrote to "
+               "that copy is only there.\n";
+    }
     if (verdict == ASIDE_CONTAINED) {
         return text;
+    }
+    /* A restore advances the revision itself. */
+    if (verdict == ASIDE_LATER && in->goal == GOAL_JOIN &&
+        old->state.revision > cluster->revision) {
+        text = installation_printf(in,
+                                   "%sIts fencing tokens are higher than this cluster's. "
+                                   "If clients took locks there, run:\n\n"
+                                   "  kvctl revision advance --yes\n\n",
+                                   text);
     }
     text = installation_printf(in,
                                "%sTo compare its keys, except those that it deleted, or "
@@ -176,43 +188,17 @@ const char *aside_describe(struct installation *in, const char *dir, const char 
 /* ---- the result ---- */
 
 /* The member's revision may lag, but then only understates what the cluster has. */
-static bool ask_history(struct installation *in, const struct endpoint *endpoint,
-                        struct aside_history *out)
-{
-    Kvd__V1__ListTimelinesRequest request = KVD__V1__LIST_TIMELINES_REQUEST__INIT;
-    const Kvd__V1__ListTimelinesResponse *response;
-    struct client *client;
-    struct err why;
-    bool is_known;
-
-    if (admin_connect(in, endpoint, ASK_MS, &client, &why) != 0) {
-        return false;
-    }
-    is_known = client_call(client, &client_list_timelines, &request.base, &in->arena,
-                           &response, &why) == 0 &&
-               response->header != NULL &&
-               timelines_decode(&out->timelines, response->timelines);
-    if (is_known) {
-        out->revision = response->header->revision;
-        out->at_ms = INT64_MAX;
-    }
-    client_close(client);
-    return is_known;
-}
-
-/* The first endpoint is this member's own, which runs only if it is packaged. */
 static const struct aside_history *find_history(struct installation *in)
 {
     struct aside_history *history = arena_zero(&in->arena, sizeof(*history));
-    struct endpoint *all = arena_alloc(&in->arena, LIMIT_ENDPOINTS * sizeof(*all));
-    int n = endpoint_parse_list(admin_endpoints(in), all, LIMIT_ENDPOINTS, NULL);
+    const Kvd__V1__ListTimelinesResponse *response = admin_list_timelines(in);
 
-    for (int i = 1; i <= n; i++) {
-        if (ask_history(in, &all[i % n], history)) {
-            return history;
-        }
+    if (response == NULL || !timelines_decode(&history->timelines, response->timelines)) {
+        return NULL;
     }
-    return NULL;
+    history->revision = response->header->revision;
+    history->at_ms = INT64_MAX;
+    return history;
 }
 
 static void explain_directory(struct installation *in, const char *aside, bool compares)

@@ -23,6 +23,7 @@
 #include "cli/setup/replacement.h"
 #include "cli/setup/standing.h"
 #include "cli/trust/enroll.h"
+#include "node/backup/backup_test_copy.h"
 #include "node/pki/trust_dir.h"
 
 /* Both requests wait for members that are starting or electing a leader; this long unless
@@ -474,10 +475,26 @@ int setup_join(struct installation *in, const struct token *token, struct err *e
     return rc;
 }
 
+static void warn_of_test_copy(struct installation *in)
+{
+    const Kvd__V1__ListTimelinesResponse *history = admin_list_timelines(in);
+
+    if (history != NULL && history->succession != NULL &&
+        history->succession->test_copy) {
+        fflush(stdout);
+        fputs("warning: this cluster is a test copy, so a restore prefers the original's "
+              "backups to its own. " TEST_COPY_REMEDY "\n",
+              stderr);
+    }
+}
+
 void setup_join_explain(struct installation *in)
 {
     Kvd__Command__TrustFile *file;
 
+    if (!in->record.done) {
+        warn_of_test_copy(in);
+    }
     if (trust_dir_read(in->trust_dir, &in->arena, &file, NULL) == 0 &&
         file->peers != NULL && file->peers->n_members == 2) {
         fflush(stdout);

@@ -193,8 +193,7 @@ static int check_space(struct installation *in, struct err *err)
         fts_close(walk);
     }
     if (member_dir_check_space(in->data_dir, "a copy of the data", size, err) != 0) {
-        return err_prefix(err, err->code,
-                          "nothing was changed (kvd --force-new-cluster needs no copy)");
+        return err_prefix(err, err->code, "nothing was changed");
     }
     return 0;
 }
@@ -348,8 +347,8 @@ static int check_member(struct survivor *s, struct err *err)
         return err_set(err, ERR_INVALID,
                        "%s has no usable trust file; nothing was changed. If the cluster "
                        "does not manage its certificates, use kvd --force-new-cluster "
-                       "(see kvctl member survivors). Otherwise use another survivor, or "
-                       "restore a backup with --from",
+                       "as kvd's user, not as root (see kvctl member survivors). "
+                       "Otherwise use another survivor, or restore a backup with --from",
                        in->trust_dir);
     }
     if (in->here.has_record && plan_recovers(in->here.record.goal) &&

@@ -48,9 +48,10 @@ static int foreign_config(struct installation *in, struct err *err)
     static const char *const instead[N_GOALS] = {
         [GOAL_CREATE] = "",
         [GOAL_JOIN] = "",
-        [GOAL_RESTORE] = ". To keep it, use kvctl snapshot restore instead",
-        [GOAL_SURVIVOR] = (". To keep it, use kvd --force-new-cluster instead (see kvctl "
-                           "member survivors)")};
+        [GOAL_RESTORE] = (". To keep it, use kvctl snapshot restore instead, as kvd's "
+                          "user, not as root"),
+        [GOAL_SURVIVOR] = (". To keep it, use kvd --force-new-cluster instead, as kvd's "
+                           "user, not as root (see kvctl member survivors)")};
 
     in->remedy = installation_printf(in,
                                      "Move it away, repeat this command, and copy your "
@@ -270,9 +271,10 @@ static int forked(struct installation *in, struct err *err)
     in->remedy = installation_printf(
         in,
         "To return this machine to the token's cluster, %srun kvd join with a token from "
-        "kvctl invite --replace %s in that cluster, which sets the data here aside. To "
-        "keep the recovered cluster instead, stop the other cluster's members, and run "
-        "kvd join on each with a token from this machine",
+        "kvctl invite --replace %s in that cluster, which sets the data here aside. Then "
+        "run kvctl revision advance --yes, or its fencing tokens stay below those issued "
+        "here. To keep the recovered cluster instead, stop the other cluster's members, "
+        "and run kvd join on each with a token from this machine",
         in->packaged ? "" : "stop the member and ", name_of(in));
     return err_set(err, ERR_REFUSED,
                    "a recovery has split member %s from the token's cluster (%s), which "

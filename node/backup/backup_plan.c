@@ -281,7 +281,8 @@ static int plan_latest(const struct planner *p, const struct backup_folder *newe
         if (!backup_branch_contains(newest, folder)) {
             add_note(out,
                      mem_printf("Not restored: %s holds a history that was abandoned at "
-                                "revision %" PRId64 " by a restore or rollback.",
+                                "revision %" PRId64 " by a restore or rollback. To "
+                                "restore that history, specify that directory.",
                                 folder->path, own.revision));
         } else if (own.index > end.index) {
             end = own;

@@ -9,6 +9,10 @@
 
 #define BACKUP_TEST_COPY "test-copy"
 
+#define TEST_COPY_REMEDY                                                                 \
+    "To keep it as production once the original is gone, stop its clients and then all " \
+    "its members, run kvd init --from-survivor on one, and kvd join on the others."
+
 struct kv;
 
 /* False for a copy from before cluster version 9: kvd 0.5.0 recorded a real recovery with

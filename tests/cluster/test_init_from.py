@@ -239,6 +239,32 @@ class Backups(Case):
         self.assertIn("The CA is kept", copy.set_up("init", "--from", backup).stdout)
         self.assertEqual(read(copy.trust_dir + "/ca.key"), key)
 
+    def test_a_test_copy_is_named_until_it_is_kept_as_production(self) -> None:
+        (m1,) = self.start(1)
+        source = ("init", "--from", self.save(), "--force")
+        drill, second = self.cluster.new_member(), self.cluster.new_member()
+        self.bring_up(drill, *source)
+        drill.terminate()
+        output = self.bring_up(drill, *source).stdout
+        self.assertIn("an earlier test copy's", output)
+        self.assertNotIn("has later writes", output)
+        stop(m1)
+        remedy = "is a test copy.*kvd init --from-survivor"
+        self.assertRegex(drill.kvctl("doctor", check=False).stdout, remedy)
+        self.assertRegex(self.bring_up(second, "join", tokens_in(output)[0]).stderr, remedy)
+        second.terminate()
+        drill.terminate()
+        output = self.bring_up(drill, "init", "--from-survivor").stdout
+        self.assertNotIn("test copy", self.bring_up(second, "join", tokens_in(output)[0]).stderr)
+        self.assertNotIn("is a test copy", drill.kvctl("doctor", check=False).stdout)
+        revision = drill.client.put(b"key", b"production")
+        eventually("a backup", lambda: is_archived(drill, revision))
+        stop(drill, second)
+        tree = shutil.copytree(drill.backup_dir, self.cluster.folder + "/tree")
+        shutil.copytree(m1.backup_dir, tree + "/original")
+        self.assertIn("restore revision %d of" % revision,
+                      drill.set_up("init", "--from", tree, "--dry-run").stdout)
+
     def test_a_test_copy_never_hides_the_original(self) -> None:
         (m1,) = self.start(1)
         backup = self.save()
@@ -685,9 +711,11 @@ class FormerMembers(Case):
         self.cluster.wait_ready(m1, m2)
         self.cluster.wait_writable(m1)
         token = m1.kvctl("invite").stdout.strip()
-        self.refused(m3, "a recovery has split member m3.*invite --replace m3", "join", token)
+        self.refused(m3, "a recovery has split member m3.*invite --replace m3.*revision advance",
+                     "join", token)
         stop(m3)
-        self.bring_up(m3, "join", m1.kvctl("invite", "--replace", "m3").stdout.strip())
+        token = m1.kvctl("invite", "--replace", "m3").stdout.strip()
+        self.assertIn("kvctl revision advance --yes", self.bring_up(m3, "join", token).stdout)
         m3.client.put(b"key", b"united")
         self.assertEqual(self.value(m1, m1), "united")
 

@@ -177,7 +177,7 @@ class Recovery(unittest.TestCase):
             self.assertEqual(len(backed_up(folder)), 2)
             both = archive(cluster, folder, b"new")
             stop(cluster)
-            self.assertEqual(self.restored(folder, says="abandoned"), {b"shared", b"new"})
+            self.assertEqual(self.restored(folder, says="To restore that"), {b"shared", b"new"})
             self.assertEqual(self.restored(folder, "--to-revision", str(shared)), {b"shared"})
             self.assertEqual(kvctl.must(cluster.members, "snapshot", "list", folder).count(
                 "(abandoned history)"), 1)
