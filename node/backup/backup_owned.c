@@ -14,7 +14,6 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/datadir/atomic_file.h"
-#include "node/datadir/replaced.h"
 
 #define OWNER_TEXT 32
 #define IDS_TEXT   "-%*16[0-9a-f]-%*16[0-9a-f]%n"
@@ -118,47 +117,13 @@ static bool has_own_name(const struct backup_setup *setup, const char *path)
            (rest[0] == '.' && rest[1 + strspn(rest + 1, "0123456789")] == '\0');
 }
 
-/* A copied data directory names the directory of its original, which may be running. */
-static void adopt(const struct search *search, const char *data_dir)
-{
-    struct disk *disk = disk_posix();
-    char folder[SMALLFILE_MAX];
-    char text[SMALLFILE_MAX];
-    struct disk_file *writer;
-
-    if (atomic_file_read(disk, data_dir, BACKUP_LOCATION, folder, NULL) != 0 ||
-        !has_own_name(search->setup, folder) || (writer = lock_writer(folder)) == NULL) {
-        return;
-    }
-    if (atomic_file_read(disk, folder, BACKUP_OWNER, text, NULL) == ERR_NOT_FOUND) {
-        mark(search, folder);
-    }
-    disk->ops->close(writer);
-}
-
-static bool adopt_if_set_aside(void *owner, const char *name)
-{
-    const struct search *search = owner;
-
-    if (replaced_is(name)) {
-        char *path = mem_printf("%s/%s", search->setup->data_dir, name);
-
-        adopt(search, path);
-        free(path);
-    }
-    return true;
-}
-
 /* A directory whose mark cannot be written is merely kept later. */
 void backup_owned_mark(const struct backup_setup *setup, const char *current,
                        int64_t now_ms)
 {
     struct search search = {.setup = setup, .now_ms = now_ms};
-    struct disk *disk = disk_posix();
 
     describe_owner(setup, search.owner);
-    adopt(&search, setup->data_dir);
-    disk->ops->list(disk, setup->data_dir, adopt_if_set_aside, &search);
     if (!is_owned(&search, current)) {
         mark(&search, current);
     }

@@ -30,9 +30,8 @@ struct backup_owned {
     struct backup_locks locks; /* private */
 };
 
-/* Marks the current directory as this machine's. Also marks those of kvd 0.5.0 that the
- * data directory names, so call it before BACKUP_LOCATION changes. now_ms is Unix time.
- */
+/* Marks the current directory as this machine's. The former directories of kvd 0.5.0 stay
+ * unmarked, because that version promised to keep them. now_ms is Unix time. */
 void backup_owned_mark(const struct backup_setup *setup, const char *current,
                        int64_t now_ms);
 

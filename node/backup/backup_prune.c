@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/disk_posix.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/backup/backup_folder.h"
@@ -86,6 +87,12 @@ static int64_t remove_folder(const struct backup_folder *folder)
         remove_file(folder->path, others[i]);
     }
     rmdir(folder->path);
+    if (freed > 0) {
+        log_info("former-backups-deleted",
+                 "deleted the last backups of a former subdirectory; a newer backup "
+                 "continues their history",
+                 LOG_TEXT("folder", folder->path));
+    }
     return freed;
 }
 

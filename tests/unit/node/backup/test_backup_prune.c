@@ -1,6 +1,7 @@
 #include "node/backup/backup_prune.h"
 
 #include "base/disk_posix.h"
+#include "base/log.h"
 #include "node/backup/backup_coverage.h"
 #include "node/backup/backup_plan.h"
 #include "node/backup/backup_space.h"
@@ -104,11 +105,22 @@ static void expire(size_t keep)
     backup_owned_close(&owned);
 }
 
+static void count_deletions(void *owner, const char *line)
+{
+    *(int *)owner += strstr(line, "former-backups-deleted") && strstr(line, FORMER);
+}
+
 Test(backup_prune, a_former_members_backups_are_pruned_first)
 {
+    int n_logged = 0;
+
+    log_setup(LOG_INFO, LOG_JSON);
+    log_redirect(count_deletions, &n_logged);
     prune(1);
     expect_backups(2, 2);
     prune(PLENTY);
+    log_redirect(NULL, NULL);
+    cr_assert_eq(n_logged, 1);
     expect_backups(0, 1);
     cr_assert_neq(access(in_folder(FORMER), F_OK), 0);
 }
@@ -174,19 +186,6 @@ Test(backup_prune, an_unrelated_or_unknown_history_is_kept)
     expect_former_untouched(3);
 }
 
-Test(backup_prune, a_running_members_directory_is_not_adopted)
-{
-    struct disk *disk = disk_posix();
-    struct disk_file *writer;
-
-    cr_assert_eq(unlink(in_folder(FORMER "/" BACKUP_OWNER)), 0);
-    file_make("data/" BACKUP_LOCATION, in_folder(FORMER));
-    cr_assert_eq(disk->ops->lock(disk, in_folder(FORMER "/" BACKUP_WRITER), &writer), 0);
-    backup_owned_mark(&setup, current, 4 * DAY_MS);
-    disk->ops->close(writer);
-    expect_former_untouched(3);
-}
-
 Test(backup_prune, a_long_wait_for_a_reader_is_reported_and_bounded)
 {
     const struct backup_reserve reserve = {.free_bytes = INT64_MAX / 4};
@@ -222,18 +221,16 @@ Test(backup_prune, another_machines_directory_is_never_touched)
     expect_backups(3, 1);
 }
 
-Test(backup_prune, an_unmarked_directory_is_adopted_only_through_the_data_directory)
+Test(backup_prune, a_former_directory_of_an_earlier_version_is_never_touched)
 {
     cr_assert_eq(unlink(in_folder(FORMER "/" BACKUP_OWNER)), 0);
-    backup_owned_mark(&setup, current, 4 * DAY_MS);
-    expire(2);
-    expect_backups(3, 2);
-
+    file_make("data/" BACKUP_LOCATION, in_folder(FORMER));
     cr_assert_eq(mkdir(in_folder("data/replaced-1"), 0700), 0);
     file_make("data/replaced-1/" BACKUP_LOCATION, in_folder(FORMER));
     backup_owned_mark(&setup, current, 4 * DAY_MS);
-    expire(2);
-    expect_backups(0, 2);
+    expire(1);
+    prune(PLENTY);
+    expect_backups(3, 1);
 }
 
 Test(backup_prune, a_reader_of_any_directory_suspends_all_deletions)
