@@ -1,12 +1,15 @@
 /* Decides which documents apply, by the rules of Spring Boot 2.4 and later. The active
  * profiles are those of --profile, and those that the documents without a condition add
  * with spring.profiles.include and spring.profiles.group. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/prefix.h"
+#include "base/suggest.h"
 #include "cli/load/documents.h"
 #include "cli/load/list_order.h"
 #include "cli/load/profiles.h"
@@ -288,7 +291,6 @@ static void warn_unknown(const struct selection *s)
             char *text = mem_printf("no document names the profile %s; the file has: %s",
                                     name, names);
 
-            s->pairs->unknown_profile = true;
             s->pairs->line = 0;
             load_warn(s->pairs, text);
             free(text);
@@ -349,13 +351,64 @@ static int decide(struct selection *s, struct err *err)
     return 0;
 }
 
+/* As prod does production, but not prod-eu. */
+static bool abbreviates(const char *brief, const char *full)
+{
+    size_t len = strlen(brief);
+
+    return strncasecmp(brief, full, len) == 0 && isalpha((unsigned char)full[len]);
+}
+
+static bool resembles_inactive(const struct selection *s, const char *name)
+{
+    for (void *at = json_object_iter(s->named); at != NULL;
+         at = json_object_iter_next(s->named, at)) {
+        const char *named = json_object_iter_key(at);
+
+        if (json_object_get(s->active, named) != NULL) {
+            continue;
+        }
+        if (strcasecmp(name, named) == 0 || abbreviates(name, named) ||
+            abbreviates(named, name) || suggest_word(name, &named, 1) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A profile without a document is normal for an environment that overrides nothing. */
+static bool seems_misspelled(const struct selection *s)
+{
+    json_t *given = json_object();
+    bool found = false;
+
+    (void)profiles_add(given, slice_str(s->pairs->profiles), NULL);
+    for (void *at = json_object_iter(given); !found && at != NULL;
+         at = json_object_iter_next(given, at)) {
+        const char *name = json_object_iter_key(at);
+
+        found = json_object_get(s->named, name) == NULL && strcmp(name, "default") != 0 &&
+                resembles_inactive(s, name);
+    }
+    json_decref(given);
+    return found;
+}
+
 static void remove_inactive(struct selection *s)
 {
     size_t kept = 0;
 
+    if (s->pairs->profiles != NULL && seems_misspelled(s)) {
+        s->pairs->missed = json_object();
+    }
     for (size_t i = 0; i < s->pairs->n; i++) {
         if (s->directives[i].applies && s->directives[i].role < ROLE_PROFILE) {
             s->pairs->items[kept++] = s->pairs->items[i];
+        } else if (s->pairs->missed != NULL && s->directives[i].role < ROLE_PROFILE) {
+            struct slice name = documents_property(s->pairs, s->pairs->items[i].key);
+
+            json_object_setn_new_nocheck(s->pairs->missed, (const char *)name.ptr,
+                                         name.len, json_true());
         }
     }
     s->pairs->n = kept;

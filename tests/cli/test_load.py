@@ -166,7 +166,6 @@ class Spring(Case):
                 if not conditions or any(value for _, value in conditions):
                     merged.update(values)
                 documents.append(render(rng, form, written))
-            documents.append(render(rng, form, {"spring.profiles": "dev, prod, eu"}))  # for --prune
             separator = "---\n" if form == "yaml" else rng.choice(["#---\n", "!---\r\n"])
             self.load("a." + form, separator.join(documents), "--prune",
                       "--profile", ",".join(sorted(active)))
@@ -190,7 +189,8 @@ class Spring(Case):
     def test_a_misspelled_profile_prunes_nothing(self) -> None:
         content = "a: 1\n---\nspring.config.activate.on-profile: prod\na: 2\nb: 3\n"
         self.load("a.yml", content, "--prune", "--profile", "prod")
-        for options in (("--profile", "prd"), ("--profile", "default,prd", "--dry-run")):
+        for options in (("--profile", "prd"), ("--profile", "default,prd", "--dry-run"),
+                        ("--profile", "production")):
             self.assertRegex(self.load("a.yml", content, "--prune", *options, code=CONDITION),
                              r"would delete 1 key \(/b\).*--profile default")
         self.assertEqual(self.texts(), {"a": "2", "b": "3"})
@@ -198,6 +198,14 @@ class Spring(Case):
         self.assertEqual(self.texts(), {"a": "1"})
         self.assertIn("ignores spring.profiles.default", self.load(
             "a.yml", "spring.profiles.default: prod\n" + content, "--profile", "default"))
+
+    def test_an_environment_without_a_document_is_pruned(self) -> None:
+        prod = "---\nspring.config.activate.on-profile: prod\nb: 3\n"
+        # The commit moves b to the profile, or removes c.
+        for profile, before in (("staging", "b: 3\n"), ("prod2", "c: 3\n")):
+            for base in ("a: 1\n" + before, "a: 1\n"):
+                self.load("a.yml", base + prod, "--prune", "--profile", profile)
+            self.assertEqual(self.texts(), {"a": "1"})
 
     def test_what_cannot_be_evaluated_is_refused(self) -> None:
         for lines, error in (("spring.config.activate.on-cloud-platform=kubernetes", "only spring"),
