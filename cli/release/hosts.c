@@ -278,7 +278,7 @@ bool host_has_failed(const struct host_info *info)
 
 bool host_needs_attention(const struct host_info *info)
 {
-    return info->connected ? !host_is_current(info) : host_has_failed(info);
+    return info->connected && !host_is_current(info);
 }
 
 /* "is trying v2 (ran v1) instead of v3; its command has been running ..." */

@@ -60,7 +60,7 @@ bool host_is_current(const struct host_info *info);
  * is still assigned to it. */
 bool host_has_failed(const struct host_info *info);
 
-/* Whether the host makes kvctl release status fail. One that merely vanished does not. */
+/* Whether the host makes kvctl release status fail. An unreachable one does not. */
 bool host_needs_attention(const struct host_info *info);
 
 #define HOSTS_WAIT_HELP "wait until the hosts run the release; fail if one refuses it"

@@ -244,11 +244,12 @@ class Convergence(RolloutCase):
         finally:
             host.signal(signal.SIGCONT)
 
-    def test_an_unreachable_host_that_has_failed_counts_until_it_is_retired(self) -> None:
+    def test_an_unreachable_host_that_has_failed_is_shown_until_it_is_retired(self) -> None:
         key = self.prefix + ".hosts/web-1"
         self.release("v1", "port=1\n")
         self.out("put", key, '{"release":"","wanted":"v1","state":"failed","why":"no port"}')
-        result = self.expect(HOST, "release", "status", self.prefix)
+        self.expect(HOST, "release", "status", self.prefix, "--wait", "20s")
+        result = self.expect(0, "release", "status", self.prefix)
         self.assertIn(b"last report: failed with v1: no port", result.stdout)
         self.assertIn("kvctl del " + key, result.stderr.decode())
         self.assertEqual(self.findings(), [])  # it may be a pod that never returns

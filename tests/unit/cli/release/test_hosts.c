@@ -47,17 +47,18 @@ Test(hosts, a_host_is_current_only_without_a_difference)
     cr_assert(host_is_current(&before));
 }
 
-Test(hosts, an_unreachable_host_counts_only_with_its_own_failure)
+Test(hosts, an_unreachable_host_shows_only_its_own_failure)
 {
     struct host_info failed = report("", "v2", "v2", HOST_FAILED, "sh ended with 3");
     struct host_info withdrawn = report("", "v2", "v1", HOST_FAILED, "sh ended with 3");
     struct host_info halted = report("v1", "v2", "v2", HOST_WAITS, "it failed on web-2");
     struct host_info vanished = report("v1", "v1", "v2", HOST_RUNS, "");
 
-    cr_assert(host_needs_attention(&failed));
-    cr_assert_not(host_needs_attention(&withdrawn));
-    cr_assert_not(host_needs_attention(&halted));
-    cr_assert_not(host_needs_attention(&vanished));
+    cr_assert(host_has_failed(&failed));
+    cr_assert_not(host_needs_attention(&failed));
+    cr_assert_not(host_has_failed(&withdrawn));
+    cr_assert_not(host_has_failed(&halted));
+    cr_assert_not(host_has_failed(&vanished));
 }
 
 static void expect_text(struct host_info info, const char *expected)

@@ -144,7 +144,8 @@ static struct standing status_of_host(void)
 
             if (strcmp(info->host.name, here()->name) == 0) {
                 standing.reachable |= info->connected;
-                standing.fails |= host_needs_attention(info);
+                standing.fails |= host_needs_attention(info) ||
+                                  (!info->connected && host_has_failed(info));
                 standing.failed |=
                     info->state == HOST_FAILED || info->state == HOST_REFUSED;
                 standing.halted |= info->state == HOST_WAITS;
