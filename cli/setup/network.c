@@ -388,16 +388,38 @@ static const char *find_usable(struct installation *in, const struct addrinfo *f
     return floating;
 }
 
+/* Why a name's member must leave the other addresses alone, or NULL. */
+static const char *reason_not_to_widen(struct installation *in, const char *ip)
+{
+    const char *list;
+
+    if (strcmp(ip, OWN_NAME_ADDRESS) == 0) {
+        return NULL;
+    }
+    if (local_address_is_loopback(ip)) {
+        return "a loopback address";
+    }
+    if (!local_address_is_own(ip)) {
+        return "a floating address";
+    }
+    if (wildcard_is_taken(in, ip)) {
+        return "because its ports are in use on another address";
+    }
+    if (list_addresses(in, AF_INET, &list) > 1 ||
+        list_addresses(in, AF_INET6, &list) > 1) {
+        return "because this machine has several addresses and --listen :: is not set";
+    }
+    return NULL;
+}
+
 /* kvd listens on IP addresses only, and those of a name can change, so a name gets all
- * addresses. A name such as localhost stays private. */
+ * addresses, unless others may belong to another member or network. */
 static void widen_for_name(struct installation *in)
 {
     struct setup_record *r = &in->record;
-    bool is_loopback = local_address_is_loopback(r->listen);
+    const char *reason = reason_not_to_widen(in, r->listen);
 
-    if (strcmp(r->listen, OWN_NAME_ADDRESS) == 0 ||
-        (!is_loopback && local_address_is_own(r->listen) &&
-         !wildcard_is_taken(in, r->listen))) {
+    if (reason == NULL) {
         r->listen = "::";
         fprintf(stderr,
                 "note: the member listens on all addresses, so that %s can move; to "
@@ -407,12 +429,7 @@ static void widen_for_name(struct installation *in)
         fprintf(stderr,
                 "warning: the member listens only on %s, %s; if the address of %s "
                 "changes, edit the listen URLs in %s\n",
-                r->listen,
-                is_loopback ? "a loopback address"
-                : local_address_is_own(r->listen)
-                    ? "because its ports are in use on another address"
-                    : "a floating address",
-                r->address, in->config_file);
+                r->listen, reason, r->address, in->config_file);
     }
 }
 

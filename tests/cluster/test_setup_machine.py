@@ -136,6 +136,13 @@ class Addresses(unittest.TestCase):
             self.assertIn("listens only on 10.0.0.2, because",
                           bare(members.members[0], "init", "--address", "m2.example").stderr)
 
+    def test_a_name_leaves_the_other_addresses_of_a_machine_free(self) -> None:
+        with ManagedCluster("setup-several", size=1) as members, names.Names() as dns, \
+                interface("10.0.0.1/24", "10.0.0.2/24"):
+            dns.hosts["m1.example"] = "10.0.0.1"
+            self.assertRegex(bare(members.members[0], "init", "--address", "m1.example").stderr,
+                             "listens only on 10.0.0.1, .*--listen ::")
+
     def test_a_running_clone_with_a_wildcard_listener(self) -> None:
         """The original's address is routed here, but no interface has it."""
         with ManagedCluster("setup-clone", size=2) as members, changed(
