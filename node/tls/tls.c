@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "node/config/config_tls.h"
 #include "node/tls/tls_stream.h"
@@ -115,6 +116,31 @@ bool tls_may_log(struct tls *tls)
     may = log_limit_allows(&tls->common->quiet, "TLS", env_mono_ms(tls->env));
     pthread_mutex_unlock(&tls->common->lock);
     return may;
+}
+
+void tls_warn_if_expired(struct tls *tls, const X509 *cert, const uint8_t *key_id,
+                         const char *name, const char *address)
+{
+    uint64_t key = 0;
+    bool may_log;
+
+    if (X509_cmp_current_time(X509_get0_notAfter(cert)) > 0) {
+        return;
+    }
+    pthread_mutex_lock(&tls->common->lock);
+    may_log = log_limit_allows(&tls->common->expired, "expired certificates",
+                               env_mono_ms(tls->env));
+    pthread_mutex_unlock(&tls->common->lock);
+    for (size_t i = 0; i < sizeof(key); i++) {
+        key = key << 8 | key_id[i];
+    }
+    if (may_log) {
+        log_warn("expired-client-connected",
+                 "a client connected with an expired certificate, which works while its "
+                 "key is listed; renew it, or end its access with kvctl cert revoke ID",
+                 LOG_HEX("key", key), LOG_TEXT("name", name != NULL ? name : ""),
+                 LOG_TEXT("address", address));
+    }
 }
 
 static bool is_in_step(const struct tls *tls)

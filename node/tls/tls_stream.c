@@ -309,6 +309,10 @@ static void shaken(struct stream *s)
         tls_cert_issuer(cert, tls_reload_get(&s->tls->sides, s->security)->cas,
                         s->key.ca_id);
         become_known(s);
+        if (!s->dialled && s->security != NET_TLS_PEER) {
+            tls_warn_if_expired(s->tls, cert, s->key.id, s->name,
+                                tls_stream_peer_address(s));
+        }
     }
     if (s->dialled) {
         s->opened = true;

@@ -15,10 +15,11 @@
 struct tls_common {
     _Atomic uint64_t n_reloads; /* of accepting; changed with the lock */
     _Atomic uint64_t counts[METRIC_TLS_FAILURES - METRIC_TLS_HANDSHAKES + 1]; /* theirs */
-    pthread_mutex_t lock;   /* of the rest */
-    SSL_CTX *accepting;     /* clients; has a reference of its own */
-    bool managed;           /* as in the tls_context of accepting */
-    struct log_limit quiet; /* about connections that failed */
+    pthread_mutex_t lock;     /* of the rest */
+    SSL_CTX *accepting;       /* clients; has a reference of its own */
+    bool managed;             /* as in the tls_context of accepting */
+    struct log_limit quiet;   /* about connections that failed */
+    struct log_limit expired; /* about clients with an expired certificate */
 };
 
 /* What all streams of one thread share. */
@@ -78,6 +79,10 @@ bool tls_stream_peer_is_privileged(struct stream *s);
 
 /* The rate limit of log lines about connections, which all threads share. */
 bool tls_may_log(struct tls *tls);
+
+/* After a client's handshake; only a managed member accepts an expired certificate. */
+void tls_warn_if_expired(struct tls *tls, const X509 *cert, const uint8_t *key_id,
+                         const char *name, const char *address);
 
 /* ---- for tls.c ---- */
 struct stream *tls_stream_of(struct list *due);
