@@ -48,6 +48,9 @@ class Renewal(unittest.TestCase):
         path, key = user.credentials()["cert"], key_id(user)
         expected = user.kvctl("member", "list").stdout
         expired = shorten(user, member)
+        with user.connect(member.endpoint, 30) as program:
+            program.members()
+        self.assertRegex(member.log_text(), "expired-client-connected.*" + key[:16])
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             for result in pool.map(lambda _: user.kvctl("member", "list"), range(4)):
                 self.assertEqual((result.stdout, result.stderr), (expected, ""))
@@ -309,6 +312,13 @@ class Renewal(unittest.TestCase):
         cluster.start(late)
         self.assertIn("is complete", admin.kvctl(*finish[:-1], *WAIT).stdout)
         self.assertIn("m3", [key.get("member") for key in listed(admin).values()])
+
+        # Without a refusal, one command skips both users and members.
+        admin.kvctl("cert", "rotate-ca", *WAIT)
+        late.kill()
+        cluster.wait_writable(admin)
+        self.assertRegex(admin.kvctl(*finish, "--wait", "2s", check=False).stderr,
+                         "(?s)Skipping these keys.*invite --replace:.*member m3")
 
     def test_a_renewal_can_be_killed_at_each_step(self) -> None:
         cluster = self.start()
