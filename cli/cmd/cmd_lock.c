@@ -113,11 +113,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (code != EXIT_OK) {
         return code;
     }
-    if (session->child != NULL && n_args > 1) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "unexpected \"%s\" before --; give one lock name, and put -- "
-                            "before the whole command",
-                            args[1]);
+    for (size_t i = 1; session->child != NULL && i < n_args; i++) {
+        if (strcmp(args[i], "true") != 0) {
+            return command_fail(err, EXIT_ARGUMENTS,
+                                "unexpected \"%s\" before --; give one lock name, and "
+                                "put -- before the whole command",
+                                args[i]);
+        }
+        fputs("warning: \"true\" before -- is ignored; a flag needs no value\n", stderr);
     }
     if (options->once_per_ms >= 0) {
         code = check_once_per(options, command != NULL, err);
