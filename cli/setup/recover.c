@@ -107,6 +107,9 @@ static void report_members(struct recovery *r)
         add_line(r, "This is a test copy: it replaces nothing, so leave the original "
                     "cluster's members and clients as they are. To replace that cluster "
                     "instead, stop all its members and restore without --force.");
+        if (in->here.record.recovery == RECOVERY_TEST_COPY) {
+            add_line(r, "Only the earlier test copy here is set aside.");
+        }
         return;
     }
     for (size_t i = 0; i < r->old.n_members; i++) {

@@ -11,6 +11,7 @@
 #include "cli/print/quote.h"
 #include "cli/setup/member_config.h"
 #include "cli/setup/recover.h"
+#include "cli/setup/standing.h"
 #include "node/backup/backup_folders.h"
 
 /* Held until the command exits: the staged data takes its disk space until then. */
@@ -240,6 +241,10 @@ static int stage_and_check(struct recovery *r, struct err *err)
 
     if (restore(r, err) != 0 || check_forced(r, &r->old, err) != 0 ||
         recovered_ca_choose(r->in, r->state.trust, &r->ca, err) != 0) {
+        return err->code;
+    }
+    if (r->is_test_copy &&
+        standing_check_spare(r->in, r->ca.is_foreign ? NULL : &r->state, err) != 0) {
         return err->code;
     }
     /* A former member has the original's CA key, and its clients would trust the copy. */

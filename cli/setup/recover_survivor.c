@@ -14,6 +14,7 @@
 #include "cli/setup/network.h"
 #include "cli/setup/recover.h"
 #include "cli/setup/replacement.h"
+#include "cli/setup/standing.h"
 #include "cli/setup/service.h"
 #include "node/offline/member_dir.h"
 #include "node/pki/trust_dir.h"
@@ -94,7 +95,8 @@ static void find_own(struct survivor *s)
 }
 
 /* A quorum of the cluster that this command created shows that it is being repeated. */
-static int check_forced(struct survivor *s, struct err *err)
+static int check_forced(struct survivor *s, const struct state_facts *facts,
+                        struct err *err)
 {
     struct recovery *r = s->r;
     const struct setup_record *first = &r->in->here.record;
@@ -103,8 +105,11 @@ static int check_forced(struct survivor *s, struct err *err)
     s->overrules_quorum = old_cluster_has_quorum(&r->old, s->own);
     r->is_test_copy =
         first->recovery == RECOVERY_TEST_COPY || (s->overrules_quorum && !is_listed);
-    if (!s->overrules_quorum || !is_listed || r->old.n_members == 1 ||
-        first->goal != GOAL_SURVIVOR || !first->done) {
+    if (s->overrules_quorum && !is_listed) {
+        return standing_check_spare(r->in, facts, err);
+    }
+    if (!s->overrules_quorum || r->old.n_members == 1 || first->goal != GOAL_SURVIVOR ||
+        !first->done) {
         return 0;
     }
     return err_set(
@@ -131,7 +136,7 @@ static int check_others(struct survivor *s, const struct state_facts *facts,
         s->last.index = s->own->status->lastlogindex;
     }
     if (r->in->options.force) {
-        return check_forced(s, err);
+        return check_forced(s, facts, err);
     }
     if (old_cluster_has_quorum(&r->old, s->own)) {
         return err_set(err, ERR_REFUSED,

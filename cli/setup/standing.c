@@ -110,12 +110,17 @@ static bool serves_elsewhere(const struct inquiry *q, const struct old_member *m
            ask_locally(q->in, r, q->key, &(struct err){0}) != 0;
 }
 
+static const struct old_member *find_self(struct inquiry *q)
+{
+    const Kvd__V1__TrustedMember *self = find_listing(q);
+
+    return self != NULL ? find_at(&q->own, self->peer_urls[0]) : NULL;
+}
+
 /* The member answers although no kvd serves from these files, or cannot run here. */
 static bool is_copy(struct inquiry *q)
 {
-    const Kvd__V1__TrustedMember *self = find_listing(q);
-    const struct old_member *member =
-        self != NULL ? find_at(&q->own, self->peer_urls[0]) : NULL;
+    const struct old_member *member = find_self(q);
 
     return has_moved(q) ||
            (member != NULL && member->asked && member->running &&
@@ -213,6 +218,57 @@ void standing_find(struct installation *in, const struct token *token,
     q->key = installation_old_key(in);
     in->here.standing = inquire(q, token);
     cert_free(q->key);
+}
+
+static bool is_spare(struct inquiry *q, const struct state_facts *facts)
+{
+    struct installation *in = q->in;
+    const struct old_member *self;
+
+    if (in->here.record.recovery == RECOVERY_TEST_COPY && q->peers->n_members <= 1) {
+        return true;
+    }
+    old_cluster_init(in, &q->own, q->peers, facts);
+    if (old_cluster_ask(in, &q->own, q->key, &(struct err){0}) != 0) {
+        return false;
+    }
+    self = find_self(q);
+    if (self != NULL && self->running && is_copy(q)) {
+        return true;
+    }
+    if (q->own.listed_at != NULL || replacement_is_running(in)) {
+        return false;
+    }
+    /* Either a quorum has rejected the key, or there is none. */
+    return (q->key != NULL && q->own.quorum_at != NULL) || in->here.is_removed ||
+           !old_cluster_has_quorum(&q->own, NULL);
+}
+
+int standing_check_spare(struct installation *in, const struct state_facts *facts,
+                         struct err *err)
+{
+    struct inquiry *q = arena_zero(&in->arena, sizeof(*q));
+    bool is_unused;
+
+    if (in->here.trust == NULL) {
+        is_unused = !replacement_is_running(in);
+    } else {
+        q->in = in;
+        q->peers = in->here.trust->peers;
+        q->key = installation_old_key(in);
+        is_unused = is_spare(q, facts);
+        cert_free(q->key);
+    }
+    if (is_unused) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "a test copy would replace the member in %s, which is running or "
+                   "belongs to a cluster with a quorum; nothing was changed. Restore a "
+                   "backup on a machine that is no member, or with both another --dir "
+                   "and another --client-port. To replace a cluster's only member, stop "
+                   "it first",
+                   in->data_dir);
 }
 
 int standing_check_serving(struct installation *in, struct err *err)

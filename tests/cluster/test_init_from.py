@@ -217,6 +217,26 @@ class Backups(Case):
         self.refused(isolated, "a quorum of the old cluster answers .m1",
                      "init", "--from", self.save("newer.db"))
 
+    def test_a_test_copy_never_replaces_a_member(self) -> None:
+        m1, _, m3 = self.start(3)
+        drill = ("init", "--from", self.save(), "--force")
+        spare, other = self.cluster.new_member(), self.cluster.new_member()
+        ports = ("--client-port", str(spare.client_port), "--peer-port", str(spare.peer_port))
+        refusal = "a test copy would replace the member"
+        self.refused(m1, refusal, *drill, *ports, "--dry-run")
+        self.bring_up(other, "init")
+        self.refused(other, refusal, *drill, "--dry-run")
+        stop(m3)
+        self.refused(m3, refusal, *drill, *ports)
+        self.refused(m3, refusal, "init", "--from-survivor", "--force", *ports)
+        os.remove(m3.contexts_file)
+        self.refused(m3, refusal, *drill, *ports)
+
+        self.cluster.kvctl("member", "remove", "m3")
+        self.assertIn("This is a test copy", m3.set_up(*drill, *ports, "--dry-run").stdout)
+        self.bring_up(spare, *drill)
+        self.assertIn("the earlier test copy", spare.set_up(*drill, "--dry-run").stdout)
+
     def test_a_test_copy_does_not_use_the_ca_key_that_its_machine_has(self) -> None:
         (m1,) = self.start(1)
         spare = self.cluster.new_member()
