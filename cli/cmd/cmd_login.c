@@ -91,6 +91,27 @@ static void add_stored_endpoints(const char *name, char list[TOKEN_ENDPOINTS_MAX
     contexts_close(&contexts);
 }
 
+/* With --dir, this may be an application's login that lacks its token. The directory's
+ * owner would get the administrator's key, also by the usual remedies for a conflict. */
+static int login_unless_mistaken(struct login_plan *plan, struct token *trust,
+                                 struct cert *key, struct err *err)
+{
+    const char *dir = plan->dir;
+    struct stat facts;
+    bool is_others = stat(dir, &facts) == 0 && facts.st_uid != geteuid();
+    int rc = is_others ? ERR_EXISTS : login_as_member(plan, trust, key, err);
+
+    if (rc != ERR_EXISTS) {
+        return rc;
+    }
+    return err_set(err, rc,
+                   "no token was given, so %s would get this member's administrator "
+                   "key; pass a token from kvctl invite --user, or - to read it from "
+                   "stdin. If you do want that key there, add --trust-dir with the "
+                   "member's trust directory",
+                   dir);
+}
+
 static int from_member(struct login_plan *plan, const char *trust_dir, struct err *err)
 {
     struct token trust;
@@ -112,6 +133,8 @@ static int from_member(struct login_plan *plan, const char *trust_dir, struct er
     if (trust.endpoints[0] == '\0') {
         rc = err_set(err, ERR_INVALID,
                      "cannot find this member's client URL; pass --endpoints");
+    } else if (plan->dir != NULL && trust_dir == NULL) {
+        rc = login_unless_mistaken(plan, &trust, key, err);
     } else {
         rc = login_as_member(plan, &trust, key, err);
     }
@@ -257,6 +280,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     if (on_member) {
         fputs("This member's previous administrator key is revoked.\n", stderr);
+        if (options->dir != NULL && options->trust_dir == NULL) {
+            fputs("warning: no token was given, so the new key has full access\n",
+                  stderr);
+        }
     } else if (plan.old_key != NULL) {
         fprintf(stderr,
                 "The previous key was replaced here. If the cluster still lists it, run "

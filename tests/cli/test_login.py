@@ -295,6 +295,15 @@ class Login(unittest.TestCase):
         member.kvctl("cert", "revoke", "root", "--force")
         os.remove(member.contexts_file)
         member.kvctl("login")
+        app = os.path.join(self.cluster.folder, "tokenless")
+        os.mkdir(app, 0o700)
+        self.fails(member.kvctl("login", "--dir", app, check=False), 4, "no token was given")
+        if os.geteuid() == 0:
+            os.chown(app, 65534, 65534)
+            for remedy in ("--name=app", "--force"):
+                self.fails(member.kvctl("login", "--dir", app, remedy, check=False), 4,
+                           "no token was given")
+        self.assertEqual(os.listdir(app), [])
         self.assertEqual(self.keys_of("root"), [key_id(member)])
         self.assertNotEqual(key_id(member), old)
         self.fails(member.kvctl("login", "--trust-dir", member.data_dir, check=False), 3,
