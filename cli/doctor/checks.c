@@ -417,6 +417,69 @@ static void check_peers(const struct checks *checks, const struct source *source
     }
 }
 
+/* Returns a peer URL that both members have, or NULL. */
+static const char *find_shared_url(const Etcdserverpb__Member *a,
+                                   const Etcdserverpb__Member *b)
+{
+    for (size_t i = 0; i < a->n_peerurls; i++) {
+        for (size_t k = 0; k < b->n_peerurls; k++) {
+            if (strcmp(a->peerurls[i], b->peerurls[k]) == 0) {
+                return a->peerurls[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+/* The cluster accepts any URL that a member announces, so that two can swap addresses. */
+static void check_shared_peer_urls(const struct checks *checks)
+{
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
+    char ids[2][17];
+
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        for (size_t k = 0; k < i; k++) {
+            const char *url = find_shared_url(list->members[k], list->members[i]);
+
+            if (url != NULL) {
+                findings_add(
+                    checks->out, FINDING_SHARED_PEER_URL,
+                    mem_printf(
+                        "%s and %s have the same peer URL %s",
+                        sources_name(checks->sources, list->members[k]->id, ids[0]),
+                        sources_name(checks->sources, list->members[i]->id, ids[1]),
+                        url));
+            }
+        }
+    }
+}
+
+/* If most peer ports are closed to this machine, a firewall is the likelier cause. */
+static void check_closed_peer_urls(const struct checks *checks)
+{
+    const struct sources *sources = checks->sources;
+    size_t n_open = 0;
+    size_t n_closed = 0;
+
+    for (size_t i = 0; i < sources->n; i++) {
+        if (!sources_is_foreign(sources, &sources->items[i])) {
+            n_open += checkup_of(&sources->items[i])->peer_port_accepts;
+            n_closed += checkup_of(&sources->items[i])->closed_peer_url != NULL;
+        }
+    }
+    for (size_t i = 0; n_closed <= n_open && i < sources->n; i++) {
+        const struct source *source = &sources->items[i];
+        const char *url = checkup_of(source)->closed_peer_url;
+
+        if (url != NULL && !sources_is_foreign(sources, source)) {
+            findings_add(checks->out, FINDING_CLOSED_PEER_URL,
+                         mem_printf("%s is running, but its peer URL %s accepts no "
+                                    "connection from this machine",
+                                    source->name, url));
+        }
+    }
+}
+
 /* Such a member advertises no client URL, so it is not among the sources. */
 static void check_unstarted(const struct checks *checks)
 {
@@ -598,6 +661,8 @@ void checkup_evaluate(const struct sources *sources, int64_t now_ms, struct find
     }
     check_unstarted(&checks);
     check_members(&checks);
+    check_shared_peer_urls(&checks);
+    check_closed_peer_urls(&checks);
     clocks_check(sources, out);
     journal_check_backups(sources, out);
     check_versions(&checks);

@@ -99,6 +99,14 @@ static const struct {
     [FINDING_WRONG_URL] = {"wrong-url",
                            "Correct the member's --advertise-client-urls" IN_CONFIG
                            " and restart it."},
+    [FINDING_SHARED_PEER_URL] =
+        {"wrong-url", "Correct --initial-advertise-peer-urls" IN_CONFIG
+                      " on the member that is not at that address, and restart it."},
+    [FINDING_CLOSED_PEER_URL] =
+        {"wrong-url",
+         "Ignore this if only the members can reach that address. Otherwise check the "
+         "member's --initial-advertise-peer-urls" IN_CONFIG
+         " and restart it, which also undoes kvctl member update."},
     [FINDING_THROTTLED] = {"prefix-throttled",
                            "Run kvctl compaction or raise --quota-backend-bytes" IN_CONFIG
                            ", and find the writer "
@@ -150,8 +158,8 @@ static const struct {
                        "Raise LimitNOFILE in the member's service: each client "
                        "connection uses a file descriptor."},
     [FINDING_BACKUP_FAILS] =
-        {"backup-fails", "Check the member's server log, and that its --backup-dir is "
-                         "writable."},
+        {"backup-fails", "Check the member's server log, which has the output of "
+                         "--backup-sync, and that its --backup-dir is writable."},
     [FINDING_BACKUP_GAP] =
         {"backup-gap",
          "Copy the missing files back from an off-site copy. Otherwise this "

@@ -28,6 +28,7 @@ enum finding_kind {
     FINDING_NOT_READY,
     FINDING_REQUEST,
     FINDING_WRONG_URL,
+    FINDING_SHARED_PEER_URL,
     FINDING_THROTTLED,
     FINDING_RELEASE,
     FINDING_HOST_REFUSES,
@@ -51,6 +52,7 @@ enum finding_kind {
     FINDING_ORIGINAL,   /* a restored copy's original cluster is running */
     FINDING_OLD_MEMBER,
     FINDING_AUTH_DISABLED, /* in a managed cluster */
+    FINDING_CLOSED_PEER_URL,
     FINDING_CA_EXPOSED,
     FINDING_OLD_CA,
     FINDING_ROTATION,

@@ -388,3 +388,34 @@ Test(checks, a_failed_request_is_a_problem_and_a_denied_one_a_skipped_check)
     cr_expect_eq(findings.n, 0);
     cr_expect_str_eq(findings.skipped, "cannot check a linearizable read: refused");
 }
+
+Test(checks, two_members_have_one_peer_url)
+{
+    Etcdserverpb__Member rows[3];
+    Etcdserverpb__Member *list[] = {&rows[0], &rows[1], &rows[2]};
+    char *peer_urls[] = {(char *)"https://m1:2380", (char *)"https://m2:2380"};
+
+    for (size_t i = 0; i < 3; i++) {
+        etcdserverpb__member__init(&rows[i]);
+        rows[i].id = i + 1;
+        rows[i].name = (char *)items[i].name;
+        rows[i].peerurls = &peer_urls[i % 2];
+        rows[i].n_peerurls = 1;
+    }
+    members.members = list;
+    members.n_members = 3;
+    check(FINDING_SHARED_PEER_URL, "m1 and m3 have the same peer URL https://m1:2380");
+}
+
+Test(checks, a_closed_peer_port_counts_only_if_others_are_open)
+{
+    checkups[0].peer_port_accepts = true;
+    checkups[1].closed_peer_url = "https://m2:2380";
+    checkups[2].closed_peer_url = "https://m3:2380";
+    checkup_evaluate(&sources, NOW, &findings);
+    cr_expect_eq(findings.n, 0);
+    checkups[1].closed_peer_url = NULL;
+    checkups[1].peer_port_accepts = true;
+    check(FINDING_CLOSED_PEER_URL, "m3 is running, but its peer URL https://m3:2380");
+    cr_expect_eq(findings_count_problems(&findings), 0);
+}
