@@ -21,4 +21,7 @@ const char *setup_invitation_id(struct installation *in, const struct token *tok
 int setup_init_explain(struct installation *in, struct err *err);
 void setup_join_explain(struct installation *in);
 
+/* Whether this machine has a former member, and the token has none of its CAs. */
+bool setup_joins_other_cluster(const struct installation *in, const struct token *token);
+
 #endif

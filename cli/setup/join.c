@@ -49,26 +49,30 @@ const char *setup_invitation_id(struct installation *in, const struct token *tok
     return arena_text(&in->arena, hex);
 }
 
-/* Within its own cluster, a former member's name shows that it needs to be replaced. */
-static bool may_rename(const struct joiner *j)
+bool setup_joins_other_cluster(const struct installation *in, const struct token *token)
 {
-    const struct installation *in = j->in;
     const Kvd__Command__TrustFile *former = in->here.trust;
     struct token own = {0};
 
-    if (in->name_is_given || in->options.name == NULL) {
-        return !in->name_is_given;
-    }
     if (former == NULL) {
         return false;
     }
     token_set_cas(&own, former->peers->authority);
     for (size_t i = 0; i < own.n_cas; i++) {
-        if (token_has_ca(j->token, own.ca_ids[i])) {
+        if (token_has_ca(token, own.ca_ids[i])) {
             return false;
         }
     }
     return true;
+}
+
+/* Within its own cluster, a former member's name shows that it needs to be replaced. */
+static bool may_rename(const struct joiner *j)
+{
+    const struct installation *in = j->in;
+
+    return !in->name_is_given &&
+           (in->options.name == NULL || setup_joins_other_cluster(in, j->token));
 }
 
 /* The cluster's errors are also those of kvctl member add, and name no token. */

@@ -507,6 +507,11 @@ int network_certify_address(struct installation *in, struct err *err)
         ip = find_usable(in, found);
         freeaddrinfo(found);
     }
+    /* Other machines resolve the name to a routable address. */
+    if (ip != NULL && strcmp(ip, OWN_NAME_ADDRESS) == 0 &&
+        list_addresses(in, AF_INET, &ip) != 1) {
+        ip = source_toward(in, "203.0.113.1", CLIENT_PORT);
+    }
     return ip != NULL ? trust_dir_refresh(in->trust_dir, &subject, clock, err) : 0;
 }
 

@@ -20,9 +20,11 @@
 #include "cli/setup/replacement.h"
 #include "cli/setup/service.h"
 #include "cli/setup/standing.h"
+#include "node/offline/member_dir.h"
 
 #define POLL_MS   200
 #define QUORUM_MS 15000 /* that a repeated command waits for a cluster that is down */
+#define REJOIN_MS 10000 /* after which a member without data is suspected as a clone */
 
 /* ---- deciding ---- */
 
@@ -67,13 +69,22 @@ static void inherit_unreported(struct installation *in)
     }
 }
 
+/* After a purge, the old address says nothing about the route to another cluster. */
+static bool starts_afresh(struct installation *in, const struct token *token)
+{
+    return token != NULL && member_config_state(in) == MEMBER_CONFIG_REPLACEABLE &&
+           setup_joins_other_cluster(in, token);
+}
+
 /* A former member's name, address and ports are the defaults of its successor. */
-static void begin_record(struct installation *in)
+static void begin_record(struct installation *in, const struct token *token)
 {
     struct setup_options *o = &in->options;
 
     if (in->action == ACTION_REPLACE) {
-        member_config_recall(in);
+        if (!starts_afresh(in, token)) {
+            member_config_recall(in);
+        }
         o->name = o->name != NULL ? o->name : in->here.record.name;
     }
     in->record = (struct setup_record){
@@ -105,7 +116,7 @@ static int decide(struct installation *in, const struct token *token, struct err
         return err->code;
     }
     if (in->action == ACTION_BEGIN || in->action == ACTION_REPLACE) {
-        begin_record(in);
+        begin_record(in, token);
     } else if (plan_refuses(in->action) && in->action != REFUSE_CHANGE) {
         return 0;
     } else {
@@ -150,11 +161,20 @@ static int act(struct installation *in, const struct token *token, struct err *e
     return in->options.dry_run ? 0 : setup_init(in, err);
 }
 
+/* On a clone, the member's host name can resolve to the clone itself, so that standing.h
+ * cannot find the original. The original with a lost disk looks the same at first. */
+static bool waits_to_rejoin(struct installation *in)
+{
+    return in->record.done && in->here.standing == STANDING_LISTED &&
+           !member_dir_summarize(in->data_dir).has_identity;
+}
+
 /* The administrator's context of an earlier command may be gone or have expired. */
 static int await_member(struct installation *in, int64_t timeout_ms, struct err *err)
 {
     const char *log = in->packaged ? SERVICE_LOG : CONTAINER_LOG;
     int64_t deadline_ms = clock_after(timeout_ms);
+    int64_t warn_ms = clock_after(i64_min(REJOIN_MS, timeout_ms / 2));
     struct err why;
 
     while ((in->record.done ? standing_check_serving(in, &why)
@@ -170,6 +190,15 @@ static int await_member(struct installation *in, int64_t timeout_ms, struct err 
                            "member %s is set up, but %s failed; see %s, and then repeat "
                            "this command",
                            in->record.name, in->packaged ? SERVICE_NAME : "kvd", log);
+        }
+        if (clock_ms() >= warn_ms && waits_to_rejoin(in)) {
+            warn_ms = INT64_MAX;
+            fprintf(stderr,
+                    "warning: member %s has no data, and waits for its cluster to reach "
+                    "it; see %s. If this machine is a clone, that never happens: run kvd "
+                    "join --force with an unused token, and its own --name and "
+                    "--address\n",
+                    in->record.name, log);
         }
         if (is_late) {
             return err_set(err, ERR_TIMEOUT,

@@ -129,6 +129,26 @@ class Addresses(unittest.TestCase):
             with interface("10.0.0.1/24"):  # the certificate still lists the first address
                 member.kvctl("get", "k", "--context", "kvd", "--endpoints", "https://10.0.0.1:2379")
 
+    def test_a_name_that_debian_maps_to_loopback(self) -> None:
+        with ManagedCluster("setup-own-name", size=1) as members, names.Names() as dns, \
+                interface("10.0.0.1/24"):
+            member = members.members[0]
+            member.host = "m1.example"
+            dns.hosts["m1.example"] = "127.0.1.1"
+            bare(member, "init", "--address", "m1.example")
+            members.start(member)
+            members.wait_voter(member)
+            member.kvctl("get", "k", "--context", "kvd", "--endpoints", "https://10.0.0.1:2379")
+
+    def test_a_join_of_another_cluster_forgets_a_purged_address(self) -> None:
+        with ManagedCluster("setup-purged", size=1) as members:
+            members.start_and_wait()
+            purged = members.new_member()
+            bare(purged, "init", "--address", "127.0.0.9")
+            os.remove(purged.config_file)
+            self.assertIn("set up for https://127.0.0.1:2379",
+                          bare(purged, "join", members.invite()).stdout)
+
     def test_a_name_shares_its_ports_with_another_address(self) -> None:
         with ManagedCluster("setup-shared", size=1) as members, names.Names() as dns, \
                 interface("10.0.0.1/24", "10.0.0.2/24"), socket.create_server(("10.0.0.1", 2380)):
@@ -312,6 +332,16 @@ class Packaged(unittest.TestCase):
         self.assertEqual(self.verbs(), [])
         self.assertNotIn("already set up", result.stdout)
         self.assertRegex(result.stderr, "is not running.*systemctl enable --now kvd")
+
+    def test_a_join_says_why_a_member_without_data_may_wait(self) -> None:
+        with ManagedCluster("setup-waits", size=2) as members:
+            members.start_and_wait()
+            self.command("kvd", "join", members.invite(), "--name", "m3")
+            self.stop()
+            shell("rm -r /var/lib/kvd/*")
+            with self.unit_is("hangs"):
+                self.fails("(?s)has no data.*is a clone.*not ready yet",
+                           "kvd", "join", members.invite(), "--timeout", "5s")
 
     def test_root_needs_no_access_to_the_backup_directory(self) -> None:
         """A read-only mount refuses root as NFS with root_squash does."""
