@@ -1,5 +1,6 @@
 #include "node/backup/backup_folder.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -141,7 +142,11 @@ int backup_folder_read(struct backup_folder *out, const char *path, struct err *
     backup_history_read(out->history, path); /* last: it is written before the files */
     read_name(out);
     if (rc < 0) {
-        return atomic_file_error(err, rc, "read directory", path);
+        return rc == -EACCES ? err_set(err, ERR_IO,
+                                       "read directory %s: %s; only root and the user "
+                                       "that runs kvd, who must own it, can read backups",
+                                       path, strerror(-rc))
+                             : atomic_file_error(err, rc, "read directory", path);
     }
     sort(out->states, out->n_states);
     sort(out->archives, out->n_archives);
