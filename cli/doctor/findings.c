@@ -157,9 +157,9 @@ static const struct {
     [FINDING_FILES] = {"few-files",
                        "Raise LimitNOFILE in the member's service: each client "
                        "connection uses a file descriptor."},
-    [FINDING_BACKUP_FAILS] =
-        {"backup-fails", "Check the member's server log, which has the output of "
-                         "--backup-sync, and that its --backup-dir is writable."},
+    [FINDING_BACKUP_FAILS] = {"backup-fails",
+                              "Check the member's server log, which has the output of "
+                              "--backup-sync, and that its --backup-dir is writable."},
     [FINDING_BACKUP_GAP] =
         {"backup-gap",
          "Copy the missing files back from an off-site copy. Otherwise this "

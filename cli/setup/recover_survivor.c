@@ -14,8 +14,8 @@
 #include "cli/setup/network.h"
 #include "cli/setup/recover.h"
 #include "cli/setup/replacement.h"
-#include "cli/setup/standing.h"
 #include "cli/setup/service.h"
+#include "cli/setup/standing.h"
 #include "node/offline/member_dir.h"
 #include "node/pki/trust_dir.h"
 
