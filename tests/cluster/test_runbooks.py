@@ -13,22 +13,40 @@ import report
 import runbook
 from cluster import eventually, is_kvd
 from support.managed import SECONDS, User
-from support.managed_runbook import ManagedSite, console_commands
+from support.managed_runbook import ManagedSite, console_commands, covers
 from support.member_each import MemberEach
 
 # Every section of these pages that has commands needs a test.
-PAGES = ("membership.md", "backup.md", "guide/disasters.md")
+PAGES = ("membership.md", "backup.md", "guide/disasters.md", "authentication.md", "console.md",
+         "migrating-from-etcd.md", "standby-cluster.md", "upgrading.md")
+# The tests that read a section's commands in their own way.
+OTHER_TESTS = {
+    ("console.md", "Open the console"): "interop/test_console.py",
+    ("migrating-from-etcd.md", "Migrating through a snapshot"): "interop/test_etcd_snapshot.py",
+    ("migrating-from-etcd.md", "Migrating with a mirror"): "interop/test_migration.py",
+    ("migrating-from-etcd.md", "Migrating back to etcd"): "interop/test_migration.py",
+}
 
 
 class Manual(unittest.TestCase):
     def test_every_section_with_commands_is_covered(self):
+        here = pathlib.Path(__file__).parent
         tests = "".join(path.read_text(encoding="utf-8")
-                        for path in pathlib.Path(__file__).parent.glob("test_runbooks*.py"))
-        covered = re.findall(r'(?:@covers|\.follow)\("([^"]+)",\s+"([^"]+)"', tests)
+                        for path in [*here.glob("test_runbooks*.py"), here / "test_guide.py"])
+        covered = re.findall(r'(?:@covers|\.follow|console_commands)\("([^"]+)",\s+"([^"]+)"',
+                             tests)
+        covered += [(page, heading) for (page, heading), test in OTHER_TESTS.items()
+                    if page in (here.parent / test).read_text(encoding="utf-8")]
         found = {(page, heading) for page in PAGES
                  for heading, commands in runbook.sections(page).items()
                  if commands or console_commands(page, heading)}
         self.assertEqual(found - set(covered), set())
+
+    @unittest.skipUnless(is_kvd(), "the manual is kvd's")
+    @covers("authentication.md", "Roles and permissions", size=1)
+    def test_auth_check(self, site, steps):
+        site.replacements.update({"alice": "app", "/app/x": "/site/x"})
+        self.assertIn("role app", steps.run("kvctl auth check"))
 
 
 @unittest.skipUnless(is_kvd(), "the manual is kvd's")

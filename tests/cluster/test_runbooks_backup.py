@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The procedures of backup.md and a standby's failover, run as written on a cluster from kvd init;
-see support/managed_runbook.py. test_runbooks.py has the disasters."""
+"""The procedures of backup.md, run as written on a cluster from kvd init; see
+support/managed_runbook.py. test_runbooks.py has the disasters."""
 
 import glob
 import gzip
@@ -14,7 +14,7 @@ import unittest
 import report
 from cluster import eventually, is_kvd
 from runbook import copy_data, roll_back
-from support.managed import ManagedCluster, User
+from support.managed import User
 from support.managed_runbook import KEYS, covers
 
 
@@ -114,22 +114,6 @@ class Backups(unittest.TestCase):
         issued = time.time_ns() // 1000
         steps.run("kvctl revision advance")
         self.assertGreater(site.members[0].client.put(b"/later", b""), issued)
-
-    @covers("standby-cluster.md", "Failover after losing the primary site", size=1)
-    def test_failover(self, site, steps):
-        primary = site.members[0]
-        with ManagedCluster("runbook-standby", size=1) as cluster:
-            standby = cluster.start_and_wait().members[0]
-            for context, member in (("site-a", primary), ("site-b", standby)):
-                token = member.kvctl("invite", "--user", "root").stdout.strip()
-                standby.kvctl("login", token, "--name", context)
-            standby.kvctl("mirror", "--once", "--from-context", "site-a", "--context", "site-b")
-            issued = primary.client.put(b"/never mirrored", b"")
-            primary.kill()
-            steps.run("kvctl mirror cutover", on=standby)
-            self.assertGreater(standby.client.put(b"/later", b""), issued + 10 ** 11)
-            self.assertEqual({kv.key: kv.value for kv in standby.client.prefix(b"/app/").kvs},
-                             site.keys)
 
 
 if __name__ == "__main__":
