@@ -159,6 +159,7 @@ class Leases:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.renewer = Renewer(cluster)
+        cluster.renewals_go_first = self.renewer.goes_first
         self.live: set[Lease] = set()
 
 

@@ -117,9 +117,8 @@ class Renewer:
         self._tasks: set[asyncio.Task[None]] = set()
         self._spares = Spares(self._discard)
         self._pauses: set[_fork.Pause] = set()  # while there are any, it avoids connections
-        cluster.renewals_go_first = self._goes_first
 
-    def _goes_first(self, began: float) -> bool:
+    def goes_first(self, began: float) -> bool:
         """For a search of the client's loop, which may notice a dead member sooner."""
         line = self._line
         if self._search:
