@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "api/bytes.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/cmd/fence_option.h"
@@ -13,7 +12,6 @@
 #include "cli/command.h"
 #include "cli/errors.h"
 #include "cli/input.h"
-#include "cli/lib/refusal.h"
 #include "cli/requests.h"
 
 #define FIELD(name) offsetof(struct put_options, name)
@@ -41,60 +39,29 @@ static const struct option_spec specs[] = {
 
 static const struct put_options defaults = {.conditions = CONDITIONS_NONE};
 
-static bool reads_stdin(const struct put_options *options, const char **args,
-                        size_t n_args)
-{
-    return options->file == NULL &&
-           (n_args == 2 ? strcmp(args[1], "-") == 0 : !options->ignore_value);
-}
-
 static int read_value(const struct put_options *options, const char **args, size_t n_args,
                       struct arena *arena, struct slice *value, struct err *err)
 {
+    int rc;
+
     if (options->file != NULL) {
         return input_read_file(options->file, LIMIT_INPUT_BYTES, arena, value, err);
     }
-    if (reads_stdin(options, args, n_args)) {
-        return input_read(STDIN_FILENO, "stdin", LIMIT_INPUT_BYTES, arena, value, err);
+    if (n_args == 2 && strcmp(args[1], "-") != 0) {
+        *value = slice_str(args[1]);
+        return 0;
     }
-    *value = n_args == 2 ? slice_str(args[1]) : slice_of(NULL, 0);
-    return 0;
-}
-
-static bool conditions_hold(const struct conditions *conditions,
-                            const Mvccpb__KeyValue *kv)
-{
-    return !conditions->if_absent &&
-           (conditions->if_rev < 0 || conditions->if_rev == kv->mod_revision) &&
-           (conditions->if_value == NULL ||
-            slice_eq(slice_str(conditions->if_value), api_slice(kv->value)));
-}
-
-/* An empty stdin often comes from a failed command or an unset variable. */
-static enum exit_code check_empty_stdin(struct session *session,
-                                        const struct conditions *conditions,
-                                        ProtobufCBinaryData key, struct err *err)
-{
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__RangeResponse *res;
-    int rc;
-
-    request.key = key;
-    rc = session_call(session, &client_range, &request.base, &res, err);
-    if (rc == ERR_REFUSED && refusal_in(err) == REFUSAL_PERMISSION_DENIED) {
-        fputs("warning: stdin is empty, and without read permission kvctl cannot check "
-              "whether this erases a value\n",
+    if (n_args == 1 && options->ignore_value) {
+        *value = slice_of(NULL, 0);
+        return 0;
+    }
+    rc = input_read(STDIN_FILENO, "stdin", LIMIT_INPUT_BYTES, arena, value, err);
+    if (rc == 0 && value->len == 0) {
+        fputs("warning: stdin is empty, so the value is too; if a command failed, kvctl "
+              "log --values shows the previous one\n",
               stderr);
-        *err = (struct err){0};
-        return EXIT_OK;
     }
-    if (rc == 0 && res->n_kvs > 0 && res->kvs[0]->value.len > 0 &&
-        conditions_hold(conditions, res->kvs[0])) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "stdin is empty, so the key keeps its value; to erase it, "
-                            "pass \"\" as the value");
-    }
-    return exit_code_of(rc);
+    return rc;
 }
 
 static int put_on_conditions(struct session *session, const struct conditions *conditions,
@@ -191,13 +158,6 @@ static enum exit_code run(struct session *session, const void *values, const cha
         fence_parse(options->fence, &session->arena, &conditions.fence, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    if (value.len == 0 && !options->ignore_value && reads_stdin(options, args, n_args)) {
-        enum exit_code code = check_empty_stdin(session, &conditions, put.key, err);
-
-        if (code != EXIT_OK) {
-            return code;
-        }
-    }
     rc = fence_check_server(session, conditions.fence, err);
     if (rc == 0 && ttl_s > 0) {
         rc = attach_new_lease(session, ttl_s, &put, err);
@@ -221,8 +181,8 @@ const struct command command_put = {
     .details =
         "If VALUE is omitted or is -, the value is read from stdin. Put -- before\n"
         "a key or value that starts with a dash.\n\n"
-        "If stdin is empty and the key has a value, kvctl keeps the value and exits\n"
-        "with code 128; pass \"\" to erase it. Without read access, it only warns.\n\n"
+        "An empty stdin stores an empty value, with a warning. To keep the value if\n"
+        "a command fails, write its output to a file first.\n\n"
         "--if-rev, --if-absent and --if-value make the write an atomic\n"
         "compare-and-swap. If any condition fails, nothing is written and the\n"
         "exit code is 4.\n\n"
@@ -234,7 +194,7 @@ const struct command command_put = {
         "  kvctl put /app/maintenance on --ttl 30m\n"
         "  kvctl put /app/offset -- -5\n"
         "  kvctl put /app/logo.png --file logo.png\n"
-        "  generate | kvctl put /app/list\n"
+        "  generate >list && kvctl put /app/list --file list\n"
         "  kvctl put /app/mode slow --if-rev 42\n"
         "  kvctl lock deploy -- sh -c 'kvctl put /app/live v7 --fence \"$KVD_FENCE\"'\n",
     .specs = specs,

@@ -57,20 +57,15 @@ class Values(Case):
         self.out("put", BASE + "/bin", "-", stdin=b"\x00")
         self.assertEqual(self.out("get", BASE + "/bin", "-w", "raw"), b"\x00")
 
-    def test_an_empty_stdin_erases_no_value(self):
+    def test_an_empty_stdin_is_stored_with_a_warning(self):
         key = BASE + "/list"
-        for _ in ("creates the key", "leaves it empty"):
-            self.out("put", key, stdin=b"")
+        for more in ((), ("-",)):
+            self.assertEqual(self.expect(OK, "put", key, *more, stdin=b"precious").stderr, b"")
+            self.assertIn(b"stdin is empty", self.expect(OK, "put", key, *more, stdin=b"").stderr)
             self.assertEqual(self.out("get", key, "-w", "raw"), b"")
-        self.out("put", key, "precious")
-        for more in ((), ("-",), ("--ttl", "1m"), ("--if-value", "precious")):
-            self.fails(ARGUMENTS, "stdin is empty", "put", key, *more)
-        for more in (("--if-absent",), ("--if-rev", "0"), ("--if-value", "other")):
-            self.fails(4, "condition not met", "put", key, *more)
-        self.out("put", key, "--ignore-value")
-        self.assertEqual(self.out("get", key, "-w", "raw"), b"precious")
-        self.out("put", key, "")
-        self.assertEqual(self.out("get", key, "-w", "raw"), b"")
+        self.assertIn(b"precious", self.out("log", key, "--values"))
+        for more in (("",), ("--ignore-value",), ("--file", "/dev/null")):
+            self.assertEqual(self.expect(OK, "put", key, *more).stderr, b"")
 
     def test_values_with_a_dash_go_behind_two(self):
         self.out("put", BASE + "/n", "--", "-5")

@@ -140,14 +140,6 @@ class Login(unittest.TestCase):
         self.assertIn("kvctl context use second", user.kvctl("login", token, "--force").stderr)
         user.kvctl("--context", "second", "member", "list")
 
-    def test_a_write_only_user_can_put_an_empty_stdin(self) -> None:
-        user = self.cluster.login("writer")
-        self.cluster.kvctl("role", "add", "drop")
-        self.cluster.kvctl("role", "grant-permission", "drop", "write", "/drop")
-        self.cluster.kvctl("user", "grant-role", "writer", "drop")
-        self.assertIn("warning: stdin is empty", user.kvctl("put", "/drop", stdin="").stderr)
-        self.assertIn("/drop", self.cluster.kvctl("get", "/drop").stdout)
-
     def test_a_login_neither_abandons_nor_takes_over_an_applications_files(self) -> None:
         user = self.cluster.new_user()
         files = os.path.join(user.dir, "files")
