@@ -281,7 +281,7 @@ class Locks(Case):
     def test_no_word_of_the_command_is_dropped_silently(self):
         for words in (("ssh", "host"), (BASE + "/second",), ("--once-per", "1", "day")):
             self.fails(ARGUMENTS, "before --", "lock", self.name, *words, "--", "true")
-        done = self.expect(OK, "lock", self.name, "--try", "true", "--", "true")
+        done = self.expect(OK, "lock", self.name, "--try", "True", "--shared", "1", "--", "true")
         self.assertIn(b"is ignored", done.stderr)
         done = self.expect(OK, "lock", self.name, "--owner", "me", "--try", "echo", "a")
         self.assertEqual((done.stdout, done.stderr), (b"a\n", b""))
