@@ -9,7 +9,6 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/prefix.h"
-#include "base/suggest.h"
 #include "cli/load/documents.h"
 #include "cli/load/list_order.h"
 #include "cli/load/profiles.h"
@@ -359,6 +358,19 @@ static bool abbreviates(const char *brief, const char *full)
     return strncasecmp(brief, full, len) == 0 && isalpha((unsigned char)full[len]);
 }
 
+/* As prd or pord is of prod. Other regions and numbered environments differ in other
+ * ways. */
+static bool is_slip_of(const char *typed, const char *meant)
+{
+    for (; *typed != '\0' && *typed == *meant; typed++) {
+        meant++;
+    }
+    return isalpha((unsigned char)meant[0]) &&
+           (strcmp(typed, meant + 1) == 0 ||
+            (isalpha((unsigned char)typed[0]) && typed[0] == meant[1] &&
+             typed[1] == meant[0] && strcmp(typed + 2, meant + 2) == 0));
+}
+
 static bool resembles_inactive(const struct selection *s, const char *name)
 {
     for (void *at = json_object_iter(s->named); at != NULL;
@@ -369,7 +381,8 @@ static bool resembles_inactive(const struct selection *s, const char *name)
             continue;
         }
         if (strcasecmp(name, named) == 0 || abbreviates(name, named) ||
-            abbreviates(named, name) || suggest_word(name, &named, 1) != NULL) {
+            abbreviates(named, name) || is_slip_of(name, named) ||
+            is_slip_of(named, name)) {
             return true;
         }
     }

@@ -190,7 +190,7 @@ class Spring(Case):
         content = "a: 1\n---\nspring.config.activate.on-profile: prod\na: 2\nb: 3\n"
         self.load("a.yml", content, "--prune", "--profile", "prod")
         for options in (("--profile", "prd"), ("--profile", "default,prd", "--dry-run"),
-                        ("--profile", "production")):
+                        ("--profile", "production"), ("--profile", "pord")):
             self.assertRegex(self.load("a.yml", content, "--prune", *options, code=CONDITION),
                              r"would delete 1 key \(/b\).*--profile default")
         self.assertEqual(self.texts(), {"a": "2", "b": "3"})
@@ -202,7 +202,8 @@ class Spring(Case):
     def test_an_environment_without_a_document_is_pruned(self) -> None:
         prod = "---\nspring.config.activate.on-profile: prod\nb: 3\n"
         # The commit moves b to the profile, or removes c.
-        for profile, before in (("staging", "b: 3\n"), ("prod2", "c: 3\n")):
+        for profile, before in (("staging", "b: 3\n"), ("prod2", "b: 3\n"), ("prob", "b: 3\n"),
+                                ("prd", "c: 3\n")):
             for base in ("a: 1\n" + before, "a: 1\n"):
                 self.load("a.yml", base + prod, "--prune", "--profile", profile)
             self.assertEqual(self.texts(), {"a": "1"})
