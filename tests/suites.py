@@ -145,6 +145,7 @@ PROMISED = (
         remedies renewal request_ids runbooks secrets setup setup_machine sharing tls
         tls_options top verify why"""),
     ("4ace5aba", ("Commands", "Install"), "docs", "docs"),
+    *((commit, (), "lib", "go python") for commit in ("4ace5aba", "d1731806")),
     ("d1731806", CHANGED, "cli", """feed formats hosts inheritance kvctl release_writes
         replaced_cluster watch_lock"""),
     ("d1731806", CHANGED, "cluster", """addresses archive audit backup client_failover doctor
