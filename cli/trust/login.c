@@ -210,7 +210,8 @@ static bool is_same_user(const struct login_attempt *a,
 }
 
 /* A user's new files go where its context has them. The application there must never get
- * another user's key, nor one for another cluster without being named by --dir. */
+ * another user's key, nor one for another cluster without being named by --dir. A test
+ * copy can have the same CA, so only the endpoints identify the cluster. */
 static int follow_context(const struct login_attempt *a, struct err *err)
 {
     struct login_plan *plan = a->plan;
@@ -219,17 +220,18 @@ static int follow_context(const struct login_attempt *a, struct err *err)
     int rc = 0;
 
     plan->old_dir = dir;
-    if (dir == NULL || a->has_dir || plan->keep_settings || access(dir, W_OK) != 0) {
+    if (dir == NULL || a->has_dir || a->member != NULL || plan->keep_settings ||
+        access(dir, W_OK) != 0) {
         return 0;
     }
     (void)credentials_load(dir, &stored, NULL);
     if (stored.cert != NULL && is_same_user(a, &stored)) {
-        if (is_same_cluster(a, &stored)) {
+        if (endpoint_list_overlaps(stored.trust.endpoints, a->token->endpoints)) {
             plan->dir = dir;
             plan->old_dir = NULL;
         } else {
             rc = err_set(err, ERR_EXISTS,
-                         "the context \"%s\" has files for another CA and other "
+                         "the context \"%s\" has files for other "
                          "endpoints; to replace them, as after a recovery, pass --force "
                          "--dir %s; to keep them, choose another --name",
                          plan->name, dir);
