@@ -5,12 +5,16 @@ tests/compat/promised copies this module beside that file, so it imports nothing
 
 import contextlib
 import functools
+import inspect
 import traceback
 import unittest
 
 
-def expecting(method, file, lines):
-    """A test that passes if the method, or its subtests, fail at exactly these lines."""
+def expecting(method, lines):
+    """A test that passes if the method, or its subtests, fail at exactly these lines of the file
+    that defines it."""
+    file = inspect.unwrap(method).__code__.co_filename
+
     @functools.wraps(method)
     def test(self):
         failed = set()
@@ -55,7 +59,7 @@ def install(module, listed, only, is_checked):
         raise SystemExit("%s has no test named %s" % (module["__file__"], ", ".join(unknown)))
     for case, name, method in methods:
         for entry in spellings(case, name).intersection(listed):
-            setattr(case, name, expecting(method, module["__file__"], listed[entry]))
+            setattr(case, name, expecting(method, listed[entry]))
 
     def is_chosen(case, name):
         if spellings(case, name).intersection(listed):
