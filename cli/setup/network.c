@@ -388,6 +388,50 @@ static const char *find_usable(struct installation *in, const struct addrinfo *f
     return floating;
 }
 
+/* Without --listen, the member serves both families of its name. With it, this machine's
+ * own clients must still reach a name that is a loopback address here. */
+static bool is_second_listener(struct installation *in, const char *ip, bool has_listener)
+{
+    const char *first = in->record.listen;
+
+    if (local_address_is_loopback(ip)) {
+        return !has_listener && local_address_is_own(ip);
+    }
+    return in->options.listen == NULL && !local_address_is_loopback(first) &&
+           (strchr(ip, ':') == NULL) != (strchr(first, ':') == NULL) &&
+           !is_link_local(ip) && local_address_is_own(ip);
+}
+
+const char *network_second_listener(struct installation *in)
+{
+    const struct setup_record *r = &in->record;
+    const char *second = NULL;
+    bool has_listener = false;
+    struct addrinfo *found;
+
+    if (local_address_is_wildcard(r->listen) || strcmp(r->address, "localhost") == 0 ||
+        network_canonical_ip(in, r->address) != NULL ||
+        (found = resolve(r->address, 0, 0)) == NULL) {
+        return NULL;
+    }
+    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+        has_listener |= strcmp(text_of(in, at->ai_addr), r->listen) == 0;
+    }
+    for (const struct addrinfo *at = found; second == NULL && at != NULL;
+         at = at->ai_next) {
+        const char *ip = text_of(in, at->ai_addr);
+
+        second = is_second_listener(in, ip, has_listener) ? ip : NULL;
+    }
+    freeaddrinfo(found);
+    /* Ports that another program has would keep the member from starting. */
+    return second != NULL &&
+                   ((is_free(second, r->client_port) && is_free(second, r->peer_port)) ||
+                    replacement_is_running(in))
+               ? second
+               : NULL;
+}
+
 /* Why a name's member must leave the other addresses alone, or NULL. */
 static const char *reason_not_to_widen(struct installation *in, const char *ip)
 {
@@ -426,10 +470,13 @@ static void widen_for_name(struct installation *in)
                 "share its ports with another member on this machine, add --listen\n",
                 r->address);
     } else if (strcmp(r->address, "localhost") != 0) {
+        const char *second = network_second_listener(in);
+
         fprintf(stderr,
-                "warning: the member listens only on %s, %s; if the address of %s "
+                "warning: the member listens only on %s%s%s, %s; if the address of %s "
                 "changes, edit the listen URLs in %s\n",
-                r->listen, reason, r->address, in->config_file);
+                r->listen, second != NULL ? " and " : "", second != NULL ? second : "",
+                reason, r->address, in->config_file);
     }
 }
 

@@ -16,6 +16,9 @@ int network_parse_options(struct installation *in, struct err *err);
  * Sends no packet, except to resolve names. */
 int network_choose(struct installation *in, const char *endpoints, struct err *err);
 
+/* Another IP address of the member's host name on which it must listen, or NULL. */
+const char *network_second_listener(struct installation *in);
+
 /* kvd certifies a listen address, but not ::. For that case, adds the current IP address
  * of the member's host name to its certificate, which keeps it when it is renewed. */
 int network_certify_address(struct installation *in, struct err *err);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "cli/setup/config_text.h"
 #include "cli/setup/local_address.h"
+#include "cli/setup/network.h"
 
 #define LISTEN_CLIENT    "listen-client-urls"
 #define ADVERTISE_CLIENT "advertise-client-urls"
@@ -91,12 +92,20 @@ bool url_options_recall(struct installation *in, const char *text,
 
 /* ---- moving ---- */
 
+static const char *add_second(struct installation *in, const char *urls, int64_t port)
+{
+    const char *ip = network_second_listener(in);
+
+    return ip != NULL ? comma_list_add(urls, installation_url(in, ip, port), &in->arena)
+                      : urls;
+}
+
 const char *url_options_listen(struct installation *in, int64_t port)
 {
     const char *url = installation_url(in, in->record.listen, port);
 
     if (strcmp(in->record.listen, "::") != 0 || local_address_is_dual_stack()) {
-        return url;
+        return add_second(in, url, port);
     }
     return installation_printf(in, "%s,%s", installation_url(in, "0.0.0.0", port), url);
 }
@@ -180,6 +189,16 @@ static const char *set_all(struct installation *in, const char *text)
     return text;
 }
 
+static const char *set_second(struct installation *in, const char *text,
+                              const char *option, int64_t port)
+{
+    const char *urls = config_text_value(text, option, &in->arena);
+    const char *list = add_second(in, urls, port);
+
+    return strcmp(list, urls) != 0 ? config_text_set(text, option, list, &in->arena)
+                                   : text;
+}
+
 static const char *move_all(struct installation *in, const char *text,
                             const struct setup_record *old)
 {
@@ -204,6 +223,10 @@ static const char *move_all(struct installation *in, const char *text,
     text = move_option(in, text, LISTEN_PEER,
                        (struct host_port){old->listen, old->peer_port},
                        (struct host_port){r->listen, r->peer_port});
+    if (strcmp(old->address, r->address) != 0 || strcmp(old->listen, r->listen) != 0) {
+        text = set_second(in, text, LISTEN_CLIENT, r->client_port);
+        text = set_second(in, text, LISTEN_PEER, r->peer_port);
+    }
     /* These may serve without authentication, so they never get a wider audience. */
     for (size_t i = 0; i < ARRAY_LEN(others) && !local_address_is_wildcard(r->listen) &&
                        !local_address_is_loopback(old->listen);

@@ -14,7 +14,7 @@ bool url_options_recall(struct installation *in, const char *text,
  * stay, and so does everything if the two agree. */
 const char *url_options_move(struct installation *in, const char *text);
 
-/* The value of a listen option for the record's listen address. */
+/* The value of a listen option for the record's listen address and any second one. */
 const char *url_options_listen(struct installation *in, int64_t port);
 
 /* The https URL of an option that has this host, or else the one that most likely serves

@@ -85,6 +85,12 @@ def bare(member: ManagedMember, *arguments: str, check: bool = True) -> Result:
     return run([SERVER, *arguments, "--dir", member.dir], member.environment, check)
 
 
+def listen_urls(member: ManagedMember) -> list[str]:
+    """The values for clients and for peers."""
+    return re.findall(r"(?m)^listen-\w+-urls: ['\"]?([^'\"\n]+)",
+                      pathlib.Path(member.config_file).read_text("ascii"))
+
+
 isolated = unittest.skipUnless(is_kvd() and names.may_run_isolated(), "needs kvd and namespaces")
 
 
@@ -139,6 +145,38 @@ class Addresses(unittest.TestCase):
             members.start(member)
             members.wait_voter(member)
             member.kvctl("get", "k", "--context", "kvd", "--endpoints", "https://10.0.0.1:2379")
+
+    def test_a_restricted_listener_still_serves_the_name_on_this_machine(self) -> None:
+        with ManagedCluster("setup-restricted", size=1) as members, names.Names() as dns, \
+                interface("10.0.0.1/24"):
+            member = members.members[0]
+            member.host = "m1.example"
+            dns.hosts["m1.example"] = "127.0.1.1"
+            restricted = ("--address", "m1.example", "--listen", "10.0.0.1")
+            listeners = ["https://10.0.0.1:%d,https://127.0.1.1:%d" % (port, port)
+                         for port in (2379, 2380)]
+            bare(member, "init", *restricted)
+            self.assertEqual(listen_urls(member), listeners)
+            members.start(member)
+            members.wait_voter(member)
+            member.kvctl("put", "k", "v")
+            member.terminate()
+            bare(member, "init", "--from-survivor", "--listen", "::")
+            self.assertEqual(listen_urls(member), ["https://[::]:2379", "https://[::]:2380"])
+            bare(member, "init", "--from", member.data_dir, *restricted)
+            self.assertEqual(listen_urls(member), listeners)
+
+    def test_a_name_is_served_in_both_families(self) -> None:
+        with ManagedCluster("setup-families", size=1) as members, names.Names() as dns, \
+                interface("10.0.0.1/24", "10.0.0.2/24", "2001:db8::1/64"):
+            member = members.members[0]
+            dns.hosts["m1.example"] = ("10.0.0.1", "2001:db8::1")
+            bare(member, "init", "--address", "m1.example")
+            self.assertCountEqual(listen_urls(member)[0].split(","),
+                                  ["https://10.0.0.1:2379", "https://[2001:db8::1]:2379"])
+            shutil.rmtree(member.dir)
+            bare(member, "init", "--address", "m1.example", "--listen", "10.0.0.1")
+            self.assertEqual(listen_urls(member)[0], "https://10.0.0.1:2379")
 
     def test_a_join_of_another_cluster_forgets_a_purged_address(self) -> None:
         with ManagedCluster("setup-purged", size=1) as members:
