@@ -124,7 +124,7 @@ static const char *state_verdict(struct installation *in, const struct aside_dat
 }
 
 const char *aside_describe(struct installation *in, const char *dir, const char *shown,
-                           const struct aside_history *cluster)
+                           const struct aside_history *cluster, bool is_test_copy)
 {
     struct aside_data *old = arena_zero(&in->arena, sizeof(*old));
     const char *path = installation_quote(in, shown);
@@ -151,14 +151,14 @@ const char *aside_describe(struct installation *in, const char *dir, const char 
     }
     text = installation_printf(in, "The old data %s.\n",
                                state_verdict(in, old, verdict, shared));
-    /* A test copy has advanced its revision, even if no client wrote to it. */
-    if (verdict == ASIDE_LATER && in->goal == GOAL_RESTORE &&
-        in->here.record.recovery == RECOVERY_TEST_COPY) {
-        text = "The old data is an earlier test copy's. Anything that clients wrote to "
-               "that copy is only there.\n";
-    }
     if (verdict == ASIDE_CONTAINED) {
         return text;
+    }
+    /* A test copy has advanced its revision, even if no client wrote to it. Recovering
+     * its keys would revive those that the original has deleted since. */
+    if (is_test_copy) {
+        return "The old data is an earlier test copy's. Anything that clients wrote to "
+               "that copy is only there; delete it when you no longer need it.\n";
     }
     /* A restore advances the revision itself. */
     if (verdict == ASIDE_LATER && in->goal == GOAL_JOIN &&
@@ -201,6 +201,17 @@ static const struct aside_history *find_history(struct installation *in)
     return history;
 }
 
+/* The record was set aside with the keys. */
+static bool was_test_copy(struct installation *in, const char *aside)
+{
+    const char *dir = installation_printf(in, "%s/%s", in->trust_dir, aside);
+    struct setup_record record;
+
+    return installation_has(in, dir, RECORD_FILE) &&
+           installation_read_record(in, dir, &record, &(struct err){0}) == 0 &&
+           record.recovery == RECOVERY_TEST_COPY;
+}
+
 static void explain_directory(struct installation *in, const char *aside, bool compares)
 {
     const char *data = installation_printf(in, "%s/%s", in->data_dir, aside);
@@ -211,7 +222,8 @@ static void explain_directory(struct installation *in, const char *aside, bool c
     if (compares) {
         bool has_identity = installation_has(in, data, "IDENTITY");
 
-        fputs(aside_describe(in, data, data, has_identity ? find_history(in) : NULL),
+        fputs(aside_describe(in, data, data, has_identity ? find_history(in) : NULL,
+                             was_test_copy(in, aside)),
               stdout);
     }
     if (installation_has(in, in->trust_dir, aside)) {

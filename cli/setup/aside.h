@@ -34,7 +34,7 @@ enum aside_verdict aside_compare(const struct aside_data *old,
 /* Lines on the stopped member's data in `dir`, which is or will be in `shown`. cluster is
  * NULL if its history is unknown. "" if `dir` has no data. Reads the whole database. */
 const char *aside_describe(struct installation *in, const char *dir, const char *shown,
-                           const struct aside_history *cluster);
+                           const struct aside_history *cluster, bool is_test_copy);
 
 /* Prints where the old files are. After a join it asks the cluster for its history and
  * compares them; a recovery has done that in its report. Likewise compares the files

@@ -124,6 +124,11 @@ static void report_members(struct recovery *r)
             names = names != NULL ? installation_printf(in, "%s, %s", names, name) : name;
         }
     }
+    if (!has_moved && in->options.force && in->goal == GOAL_RESTORE &&
+        old_cluster_has_quorum(&r->old, NULL)) {
+        add_line(r, "This is a rollback: it replaces the running cluster, because this "
+                    "machine is a member. To test a restore, use another machine.");
+    }
     if (names != NULL && in->container != NULL) {
         add_line(r, installation_printf(in,
                                         "Dropped members: %s. Each that still has its "
@@ -235,7 +240,9 @@ static void report_old_data(struct recovery *r)
     restored->revision = r->state.revision;
     restored->at_ms = r->state.at_ms;
     in->record.report = installation_printf(
-        in, "%s%s", in->record.report, aside_describe(in, in->data_dir, shown, restored));
+        in, "%s%s", in->record.report,
+        aside_describe(in, in->data_dir, shown, restored,
+                       in->here.record.recovery == RECOVERY_TEST_COPY));
 }
 
 /* ---- the command ---- */

@@ -203,6 +203,7 @@ class Backups(Case):
         self.assertIn("This is a test copy", drill.set_up(*source, "--force").stdout)
         self.assertIn("already set up", drill.set_up(*source, "--force").stdout)
         self.refused(drill, "a quorum of the old cluster answers .m1", *source)
+        self.assertIn("This is a rollback", m1.set_up(*source, "--force", "--dry-run").stdout)
         stop(m1)
         for options in ((), key):
             self.assertRegex(isolated.set_up(*source, *options, "--force", "--dry-run").stdout,
@@ -236,6 +237,10 @@ class Backups(Case):
         self.assertIn("This is a test copy", m3.set_up(*drill, *ports, "--dry-run").stdout)
         self.bring_up(spare, *drill)
         self.assertIn("the earlier test copy", spare.set_up(*drill, "--dry-run").stdout)
+        spare.terminate()
+        output = spare.set_up("join", self.cluster.invite(), "--force").stdout
+        self.assertIn("an earlier test copy's", output)
+        self.assertNotIn("kvctl recover", output)
 
     def test_a_test_copy_does_not_use_the_ca_key_that_its_machine_has(self) -> None:
         (m1,) = self.start(1)
