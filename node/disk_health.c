@@ -48,13 +48,32 @@ static enum kv_rest rest_of_state(const struct node *node)
                                                                      : KV_REST_ALL;
 }
 
+static int64_t space_needed(const struct node *node)
+{
+    return DISK_RESERVE + (int64_t)node->status.segment_bytes + room_due(node) +
+           node->upkeep.stats.refused_bytes;
+}
+
+static bool has_bytes_to_resume(const struct node *node)
+{
+    return node->disk_health.space >= space_needed(node) + DISK_RESERVE / 2;
+}
+
+/* Only the repeated write can show that the disk takes writes again, and a log that rests
+ * does not repeat it. */
+static bool must_retry_log(const struct node *node)
+{
+    return node->status.waits_for_room && has_bytes_to_resume(node);
+}
+
+/* A disk that lacks inodes or quota has free bytes, and only the Raft log notices. */
 static void note_room(struct node *node, uint64_t now_ms)
 {
     struct disk_health *disk_health = &node->disk_health;
     struct disk *disk = node->env->disk;
     bool full = disk_health->lacks & DISK_FULL;
-    int64_t need = DISK_RESERVE + (int64_t)node->status.segment_bytes + room_due(node) +
-                   node->upkeep.stats.refused_bytes;
+    bool log_waits = node->status.waits_for_room;
+    int64_t need = space_needed(node);
     int64_t space;
 
     if (now_ms < disk_health->look_ms) {
@@ -62,15 +81,18 @@ static void note_room(struct node *node, uint64_t now_ms)
     }
     space = disk->ops->space(disk, node->dir.path);
     disk_health->space = space >= 0 ? space : disk_health->space;
-    if (!full && disk_health->space < need) {
+    if (!full && (disk_health->space < need || log_waits)) {
         disk_health->lacks |= DISK_FULL;
         disk_health->handed_ms = now_ms + HEAR_HEARTBEATS * node->config->heartbeat_ms;
-        log_error("disk-full",
-                  "the disk is full; this member rejects writes until space is freed",
-                  LOG_TEXT("data_dir", node->dir.path),
-                  LOG_INT("free", disk_health->space),
-                  LOG_INT("needed", need + DISK_RESERVE / 2));
-    } else if (full && disk_health->space >= need + DISK_RESERVE / 2) {
+        log_error(
+            "disk-full",
+            disk_health->space < need
+                ? "the disk is full; this member rejects writes until space is freed"
+                : "the disk has free bytes but takes no writes; this member rejects "
+                  "writes until inodes or quota are freed",
+            LOG_TEXT("data_dir", node->dir.path), LOG_INT("free", disk_health->space),
+            LOG_INT("needed", need + DISK_RESERVE / 2));
+    } else if (full && !log_waits && has_bytes_to_resume(node)) {
         disk_health->lacks &= ~DISK_FULL;
         log_info("disk-full-ended", "disk space is available again",
                  LOG_INT("free", disk_health->space));
@@ -241,7 +263,7 @@ void disk_health_turn(struct node *node, uint64_t now_ms)
         (disk_health->lacks != 0 && now_ms >= disk_health->tell_ms)) {
         tell(node, now_ms);
     }
-    raftlog_rest(node->log, disk_health->lacks & DISK_FULL
+    raftlog_rest(node->log, disk_health->lacks & DISK_FULL && !must_retry_log(node)
                                 ? RAFTLOG_REST_VOTES | RAFTLOG_REST_ENTRIES
                             : disk_health->lacks != 0 ? RAFTLOG_REST_VOTES
                                                       : 0);

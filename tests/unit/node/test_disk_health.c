@@ -1,5 +1,6 @@
 #include "node/disk_health.h"
 
+#include <errno.h>
 #include <sqlite3.h>
 
 #include "node/pages/health.h"
@@ -100,6 +101,32 @@ Test(disk_health, a_little_more_room_does_not_bring_it_back)
     set_space(full, LEAST + (int64_t)(2 * MIB));
     assert_refused(full);
     set_space(full, LEAST + (int64_t)(96 * MIB));
+    assert_back(full);
+}
+
+static ssize_t refuse_entry(struct disk_file *file, const void *bytes, size_t len,
+                            uint64_t offset)
+{
+    return memmem(bytes, len, "needs a segment", 15) != NULL
+               ? -ENOSPC
+               : disk_posix()->ops->write(file, bytes, len, offset);
+}
+
+/* As without inodes or quota. */
+Test(disk_health, a_leader_whose_disk_has_free_bytes_but_takes_no_writes_hands_over)
+{
+    uint32_t full = leader_number();
+
+    members[full].disk.ops.write = refuse_entry;
+    connect_to(full);
+    begin_put("k", "needs a segment");
+    run_ms(2000);
+    cr_assert_neq(leader_number(), full);
+    assert_refused(full);
+    cr_assert_eq(put_elsewhere(full), GRPC_OK, "%s", answer_text);
+
+    members[full].disk.ops.write = disk_posix()->ops->write;
+    run_ms(2000);
     assert_back(full);
 }
 
