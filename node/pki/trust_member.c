@@ -115,8 +115,11 @@ int trust_member_check(const struct config *config, struct err *err)
         return ERR_INVALID;
     }
     rc = trust_dir_read(config->trust_dir, &arena, &file, err);
-    if (rc == 0) {
-        rc = trust_dir_member_key(config->trust_dir, &key, err);
+    if (rc == 0 &&
+        (rc = trust_dir_member_key(config->trust_dir, &key, err)) == ERR_CORRUPT) {
+        err_prefix(err, rc,
+                   "this member's key is damaged, so replace the member (kvctl invite "
+                   "--replace) or, without a quorum, restore a backup (kvd init --from)");
     }
     if (rc == 0) {
         rc = check_certificate(config->trust_dir, file->peers->authority, err);
