@@ -1,34 +1,32 @@
 /* Compares a survivor with what kvd init --from would restore on its machine. A shared
  * backup directory can have writes that the survivor missed. Only the names of the files
  * and the history file are read. */
+#include <dirent.h>
 #include <inttypes.h>
-#include <unistd.h>
+#include <stdlib.h>
 
 #include "base/minmax.h"
 #include "cli/setup/member_config.h"
 #include "cli/setup/recover.h"
 #include "node/backup/backup_plan.h"
 
-static bool is_of_cluster(const struct backup_plan *plan, uint64_t cluster_id)
+/* What a restore from the path reaches. */
+struct source {
+    const char *path; /* NULL: none has writes that the survivor lacks */
+    struct backup_reach reach;
+    bool is_same; /* it has the survivor's cluster ID */
+};
+
+/* The ID is in the directory's name, so an unreadable directory has one too. */
+static uint64_t cluster_of(const char *path, struct err *unreadable)
 {
     struct backup_folder folder;
-    bool is_same = backup_folder_read(&folder, plan->folder, &(struct err){0}) == 0 &&
-                   folder.cluster == cluster_id;
+    uint64_t cluster;
 
+    (void)backup_folder_read(&folder, path, unreadable);
+    cluster = folder.cluster;
     backup_folder_close(&folder);
-    return is_same;
-}
-
-static bool is_readable(const struct backup_plan *plan)
-{
-    for (size_t i = 0; i <= plan->n_archives; i++) {
-        const char *path = i < plan->n_archives ? plan->archives[i] : plan->state;
-
-        if (backup_name_is_piped(path) || eaccess(path, R_OK) != 0) {
-            return false;
-        }
-    }
-    return true;
+    return cluster;
 }
 
 /* Backups that lack the survivor's timeline are older, or of an abandoned history. A
@@ -45,23 +43,74 @@ static bool continues(const struct backup_plan *plan, const struct survivor_end 
     return at < history->n && plan->reach.revision > shared;
 }
 
+/* Replaces *best if the path has writes that the survivor lacks, and more of them. */
+static void consider(const char *path, const struct survivor_end *end,
+                     struct source *best)
+{
+    const struct backup_goal goal = {.allow_gap = true};
+    struct backup_plan plan;
+    bool is_same;
+    bool is_further;
+
+    if (backup_plan_make(&plan, path, &goal, &(struct err){0}) != 0) {
+        return;
+    }
+    is_same = cluster_of(plan.folder, &(struct err){0}) == end->cluster_id;
+    is_further = end->timeline != NULL ? continues(&plan, end)
+                                       : is_same && plan.reach.revision > end->revision;
+    if (is_further &&
+        (best->path == NULL || (is_same && plan.reach.index > best->reach.index))) {
+        *best = (struct source){path, plan.reach, is_same};
+    }
+    backup_plan_close(&plan);
+}
+
+/* The directory as a whole cannot be restored if it holds several clusters or histories.
+ */
+static void consider_members(struct recovery *r, const char *dir,
+                             const struct survivor_end *end, struct source *best)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(dir, &entries, NULL, alphasort);
+
+    for (int i = 0; i < n; i++) {
+        const char *path = installation_printf(r->in, "%s/%s", dir, entries[i]->d_name);
+        struct err unreadable = {0};
+
+        free(entries[i]);
+        if (cluster_of(path, &unreadable) != end->cluster_id) {
+            continue;
+        }
+        if (unreadable.code != 0) {
+            r->summary = installation_printf(
+                r->in, "%sThe backups in %s cannot be read, and may have such writes.\n",
+                r->summary, installation_quote(r->in, path));
+        }
+        consider(path, end, best);
+    }
+    free((void *)entries);
+}
+
 /* Under another cluster ID, a recovery may have advanced the revision without a write. */
-static int compare(struct recovery *r, const struct survivor_end *end, const char *dir,
-                   const struct backup_plan *plan, struct err *err)
+static int report(struct recovery *r, const struct survivor_end *end,
+                  const struct source *source, struct err *err)
 {
     struct installation *in = r->in;
-    const char *reach = recovery_moment(r, plan->reach.revision, plan->reach.at_ms);
-    const char *path = installation_quote(in, dir);
-    bool is_same = is_of_cluster(plan, end->cluster_id);
+    const char *reach = recovery_moment(r, source->reach.revision, source->reach.at_ms);
+    const char *path = installation_quote(in, source->path);
 
-    if (end->timeline != NULL ? !continues(plan, end)
-                              : !is_same || plan->reach.revision <= end->revision) {
-        return 0;
-    }
-    if (in->options.force || end->timeline == NULL || !is_same || !is_readable(plan)) {
+    if (end->timeline == NULL || !source->is_same) {
         r->summary = installation_printf(
             in, "%sThe backups reach %s, and may have such writes; see --from %s.\n",
             r->summary, reach, path);
+        return 0;
+    }
+    if (in->options.force) {
+        r->summary = installation_printf(
+            in,
+            "%sThe backups reach %s, and have such writes. To compare their keys, run "
+            "kvctl recover \"\" --from %s --rev %" PRId64 " --dry-run\n",
+            r->summary, reach, path, source->reach.revision);
         return 0;
     }
     return err_set(err, ERR_REFUSED,
@@ -77,13 +126,9 @@ int recover_check_further(struct recovery *r, const struct survivor_end *end,
     struct installation *in = r->in;
     const char *dir =
         in->container != NULL ? in->backup_dir : member_config_backup_dir(in);
-    struct backup_plan *plan = arena_zero(&in->arena, sizeof(*plan));
-    const struct backup_goal goal = {.allow_gap = true};
-    int rc = 0;
+    struct source best = {0};
 
-    if (backup_plan_make(plan, dir, &goal, &(struct err){0}) == 0) {
-        rc = compare(r, end, dir, plan, err);
-        backup_plan_close(plan);
-    }
-    return rc;
+    consider_members(r, dir, end, &best);
+    consider(dir, end, &best); /* one member's files can fill another's gap */
+    return best.path != NULL ? report(r, end, &best, err) : 0;
 }

@@ -672,7 +672,17 @@ class Survivors(Case):
         put_back(m1.data_dir)
         reach = "backups reach revision %d " % revision
         self.refused(m1, reach + ".*--from /", "init", "--from-survivor")
-        self.assertIn(reach, self.bring_up(m1, "init", "--from-survivor", "--force").stdout)
+
+        # Neither another cluster in the directory nor encryption hides them.
+        (own,) = pathlib.Path(m1.backup_dir).iterdir()
+        other = own.with_name("staging-00000000000000bb-0000000000000003")
+        other.mkdir()
+        (other / "20261224T100000.000Z-r1-i2.db").touch()
+        for path in [*own.glob("*.db"), *own.glob("*.log")]:
+            path.rename(str(path) + ".piped")
+        self.refused(m1, reach + ".*--from %s here" % own, "init", "--from-survivor")
+        output = self.bring_up(m1, "init", "--from-survivor", "--force").stdout
+        self.assertRegex(output, reach + '.*kvctl recover "" --from %s --rev %d' % (own, revision))
         stop(m1)
         self.assertNotIn("backups reach", m1.set_up("init", "--from-survivor").stdout)
 
