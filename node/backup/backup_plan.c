@@ -336,6 +336,21 @@ static bool is_continued(const struct planner *p, const struct backup_folder *fo
     return false;
 }
 
+/* The directory of a replaced history that reaches furthest. */
+static const char *furthest_path(const struct planner *p,
+                                 const struct backup_folder *branch)
+{
+    const struct backup_folder *best = branch;
+
+    for (size_t i = 0; i < p->n; i++) {
+        if (backup_branch_contains(branch, &p->folders[i]) &&
+            backup_folder_end(&p->folders[i]).index > backup_folder_end(best).index) {
+            best = &p->folders[i];
+        }
+    }
+    return best->path;
+}
+
 /* Any history may contain the target, but they must not disagree about it. */
 static int plan_target(const struct planner *p, const struct backup_folder *newest,
                        struct backup_plan *out, struct err *err)
@@ -355,7 +370,7 @@ static int plan_target(const struct planner *p, const struct backup_folder *newe
             chosen = branch;
             add_note(out, mem_printf("The target is in a history that a later restore or "
                                      "rollback replaced: %s.",
-                                     out->folder));
+                                     furthest_path(p, branch)));
             continue;
         }
         if (plan.state != NULL && !is_shared(chosen, branch, p->goal)) {
@@ -419,8 +434,8 @@ static void hide_test_copies(struct planner *p, struct backup_plan *warnings)
     }
 }
 
-/* Another cluster's backups deeper in the tree do not keep those at its top from being
- * restored. They are moved out of view, with a warning. */
+/* Backups deeper in the tree only add to the history of those at its top. The others,
+ * such as those of a trial restore, are moved out of view, with a warning. */
 static void hide_nested_rivals(struct planner *p, struct backup_plan *warnings)
 {
     const struct backup_folder *rival;
@@ -428,9 +443,6 @@ static void hide_nested_rivals(struct planner *p, struct backup_plan *warnings)
     const struct backup_folder *newest;
     size_t direct = 0;
 
-    if (backup_branch_newest(p->folders, p->n, &rival, &other) != NULL) {
-        return;
-    }
     for (size_t i = 0; i < p->n; i++) {
         if (!p->folders[i].is_nested) {
             swap(&p->folders[i], &p->folders[direct++]);
@@ -438,9 +450,11 @@ static void hide_nested_rivals(struct planner *p, struct backup_plan *warnings)
     }
     newest = backup_branch_newest(p->folders, direct, &rival, &other);
     for (size_t i = p->n; newest != NULL && i-- > direct;) {
-        const struct backup_folder pair[] = {*newest, p->folders[i]};
+        const struct backup_folder *nested = &p->folders[i];
 
-        if (backup_branch_newest(pair, 2, &rival, &other) == NULL) {
+        if (!backup_branch_contains(newest, nested) &&
+            (nested->cluster != newest->cluster ||
+             !backup_branch_contains(nested, newest))) {
             add_note(warnings,
                      mem_printf("Warning: %s holds another cluster or history, which may "
                                 "be newer. To restore that one, specify its directory.",

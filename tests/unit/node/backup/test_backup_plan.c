@@ -172,6 +172,45 @@ Test(backup_plan, a_nested_rival_does_not_wait_for_the_member)
     backup_plan_close(&plan);
 }
 
+#define RESTORED "m1-00000000000000bb-0000000000000003"
+
+/* M1's cluster stops at index 90, and another is restored from index 80. */
+static void restore_into(const char *name)
+{
+    const int64_t eleven_ms = 1798020000000 + HOUR;
+    char file[200];
+
+    start_with_m1();
+    write_history(M1, 2, eleven_ms);
+    file_make(M1 "/20261223T110001.000Z-r55-i81-90.log", "");
+    cr_assert_eq(mkdir(in_folder("trial"), 0700), 0);
+    cr_assert_eq(mkdir(in_folder(name), 0700), 0);
+    write_history(name, 3, eleven_ms + HOUR);
+    snprintf(file, sizeof(file), "%s/20261223T120001.000Z-r9000-i82.db", name);
+    file_make(file, "");
+    snprintf(file, sizeof(file), "%s/20261223T120002.000Z-r9001-i83-83.log", name);
+    file_make(file, "");
+}
+
+Test(backup_plan, a_nested_restore_does_not_replace_the_direct_backups)
+{
+    restore_into("trial/" RESTORED);
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    cr_assert_not_null(strstr(plan.notes, "03 holds another cluster"), "%s", plan.notes);
+    begins_with(M1 "/20261223T100000.000Z-r10-i20.db", 2);
+}
+
+Test(backup_plan, a_replaced_history_is_named_by_the_directory_that_reaches_furthest)
+{
+    restore_into(RESTORED);
+    cr_assert_eq(mkdir(in_folder(M2), 0700), 0);
+    write_history(M2, 2, 1798020000000 + HOUR);
+    file_make(M2 "/20261223T110002.000Z-r60-i91-95.log", "");
+    cr_assert_eq(make(60, 0), 0, "%s", err.text);
+    cr_assert_not_null(strstr(plan.notes, M2), "%s", plan.notes);
+    backup_plan_close(&plan);
+}
+
 Test(backup_plan, a_resumed_majority_is_told_from_the_recovery)
 {
     const int64_t eleven_ms = 1798020000000 + HOUR;
