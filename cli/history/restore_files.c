@@ -468,10 +468,18 @@ static bool is_gone(const char *path)
 }
 
 /* `damage` is the file's error, and `why` that of the plan without the file. */
-static void advise(const struct restore_choice *choice, const struct err *damage,
-                   const struct err *why)
+static void advise(const struct restore_choice *choice, const char *file,
+                   const struct err *damage, const struct err *why)
 {
-    if (damage->cause == BACKUP_CAUSE_GAP) {
+    if (damage->cause == BACKUP_CAUSE_PIPE) {
+        char *line = mem_printf("No other files lead to the target. Check the --pipe "
+                                "command and its key. If both are right, %s is damaged: "
+                                "replace it with an intact copy.\n",
+                                file);
+
+        quote_write_lines(stderr, slice_str(line));
+        free(line);
+    } else if (damage->cause == BACKUP_CAUSE_GAP) {
         fputs("No other files lead to the target. The damage lies after it, so "
               "--allow-gap restores the target without checking its state hash.\n",
               stderr);
@@ -523,7 +531,7 @@ static int restore_backups(const struct restore_files *how, const char *path,
             }
             rc = 0;
         } else if (!lacks_pipe) {
-            advise(choice, err, &why);
+            advise(choice, damaged[goal->n_damaged - 1], err, &why);
         }
     }
     backup_plan_close(&from);

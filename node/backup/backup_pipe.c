@@ -60,10 +60,15 @@ static int check_exit_status(struct backup_pipe *pipe, int status, struct err *e
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 
     pipe->pid = 0;
-    return code == 0
-               ? 0
-               : err_set(err, ERR_INVALID, "the command \"%s\" failed with exit code %d",
-                         pipe->command, code);
+    if (code == 0) {
+        return 0;
+    }
+    err_set(err, ERR_INVALID, "the command \"%s\" failed with exit code %d",
+            pipe->command, code);
+    if (err != NULL) {
+        err->cause = BACKUP_CAUSE_PIPE;
+    }
+    return ERR_INVALID;
 }
 
 int backup_pipe_close(struct backup_pipe *pipe, struct err *err)

@@ -99,6 +99,9 @@ class Archive(unittest.TestCase):
                 refused = restore(other, member, alone)
                 self.assertEqual(refused.returncode, 3)
                 self.assertIn("--pipe", refused.stderr)
+                refused = restore(other, member, alone, "--pipe", "false")
+                self.assertIn("Check the --pipe command", refused.stderr)
+                self.assertNotIn("--allow-gap", refused.stderr)
                 other.restore(alone, "--pipe", "gzip -d")
                 self.assertEqual(member.client.get(b"k").value, b"v" * 1000)
 
