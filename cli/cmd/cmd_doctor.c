@@ -71,7 +71,7 @@ static void print_without_report(const struct sources *sources)
 
 /* ---- formats ---- */
 
-/* "m1: completed 02:14 today, 3.1 s, verified at revision 88120" */
+/* "m1: completed 02:14 +0100 today, 3.1 s, verified at revision 88120" */
 static void print_backups(struct printer *p, const struct sources *sources)
 {
     for (size_t i = 0; i < sources->n; i++) {

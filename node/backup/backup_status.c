@@ -72,7 +72,7 @@ int backup_record_load(struct backup_record *out, struct disk *disk, const char 
 
 /* ---- status text ---- */
 
-/* "02:14 today", "23:10 yesterday", "23:10 on 2026-12-18". */
+/* "02:14 +0100 today", "23:10 +0100 yesterday", "23:10 +0100 on 2026-12-18". */
 static void format_time(int64_t at_ms, int64_t now_ms, char out[40])
 {
     time_t at = (time_t)(at_ms / 1000);
@@ -84,11 +84,11 @@ static void format_time(int64_t at_ms, int64_t now_ms, char out[40])
     localtime_r(&now, &today);
     localtime_r(&day_before, &yesterday);
     if (then.tm_year == today.tm_year && then.tm_yday == today.tm_yday) {
-        strftime(out, 40, "%H:%M today", &then);
+        strftime(out, 40, "%H:%M %z today", &then);
     } else if (then.tm_year == yesterday.tm_year && then.tm_yday == yesterday.tm_yday) {
-        strftime(out, 40, "%H:%M yesterday", &then);
+        strftime(out, 40, "%H:%M %z yesterday", &then);
     } else {
-        strftime(out, 40, "%H:%M on %Y-%m-%d", &then);
+        strftime(out, 40, "%H:%M %z on %Y-%m-%d", &then);
     }
 }
 

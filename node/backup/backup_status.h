@@ -49,9 +49,9 @@ struct backup_summary {
     struct backup_coverage coverage;
 };
 
-/* One line in local time, such as "completed 02:14 today, 3.1 s, verified at revision
- * 88120", followed by any problems. /readyz?verbose shows it after "[+]backup " or
- * "[!]backup ". */
+/* One line in local time, such as "completed 02:14 +0100 today, 3.1 s, verified at
+ * revision 88120", followed by any problems. /readyz?verbose shows it after "[+]backup "
+ * or "[!]backup ". */
 #define BACKUP_STATUS_MAX 1024
 void backup_status_text(const struct backup_summary *news, int64_t now_ms,
                         char out[BACKUP_STATUS_MAX]);

@@ -41,13 +41,13 @@ Test(backup_status, is_formatted_as_one_line)
 {
     struct backup_summary news = {.on = true, .newest = record};
 
-    says(&news, "completed 02:14 today, 3.1 s, verified at revision 88120");
+    says(&news, "completed 02:14 +0000 today, 3.1 s, verified at revision 88120");
     news.newest.proven_ms -= 24 * 3600000;
-    says(&news, "completed 02:14 yesterday, 3.1 s, verified at revision 88120");
+    says(&news, "completed 02:14 +0000 yesterday, 3.1 s, verified at revision 88120");
     news.newest.proven_ms -= 24 * 3600000;
     news.late = true;
     snprintf(news.trouble, sizeof(news.trouble), "the disk is full");
-    says(&news, "completed 02:14 on 2026-12-21, 3.1 s, verified at revision 88120; "
+    says(&news, "completed 02:14 +0000 on 2026-12-21, 3.1 s, verified at revision 88120; "
                 "overdue; since then: the disk is full");
     says(&(struct backup_summary){.on = true}, "no backup yet");
     says(&(struct backup_summary){0}, "off: no --backup-dir");
@@ -58,7 +58,7 @@ Test(backup_status, claims_only_what_was_verified)
     struct backup_summary news = {.on = true, .newest = record};
 
     news.newest.proof = BACKUP_PROOF_UNFILTERED;
-    says(&news, "completed (before --backup-pipe) 02:14 today, 3.1 s, verified at "
+    says(&news, "completed (before --backup-pipe) 02:14 +0000 today, 3.1 s, verified at "
                 "revision 88120");
 }
 
