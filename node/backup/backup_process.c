@@ -91,6 +91,7 @@ struct process {
     int n_busy;             /* steps in which an earlier process held the lock */
     bool retained_full;     /* --backup-keep was applied because the disk is full */
     bool must_retain;       /* --backup-keep is yet to be applied */
+    bool lacks_piped;       /* the newest backup predates --backup-pipe */
     bool stopping;
 };
 
@@ -141,6 +142,7 @@ static void resume_archive(struct process *process, const struct backup_folder *
         const struct backup_file *newest = &folder->states[folder->n_states - 1];
 
         process->base_index = newest->name.index;
+        process->lacks_piped = options.pipe != NULL && !newest->name.piped;
         reach = backup_folder_reach(folder, newest);
         if (backup_record_load(&process->report.news.newest, process->disk,
                                process->folder, newest->text, &err) != 0) {
@@ -156,6 +158,25 @@ static void resume_archive(struct process *process, const struct backup_folder *
     process->archiver.stamp_ms = folder->until == reach.index ? folder->stamp_ms : 0;
 }
 
+static void warn_of_plain_files(const struct process *process,
+                                const struct backup_folder *folder)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < folder->n_states; i++) {
+        n += !folder->states[i].name.piped;
+    }
+    for (size_t i = 0; i < folder->n_archives; i++) {
+        n += !folder->archives[i].name.piped;
+    }
+    if (n > 0 && process->setup.pipe[0] != '\0') {
+        log_warn("backup-unfiltered",
+                 "files from before --backup-pipe was set are not encrypted; exclude "
+                 "*.db and *.log from off-site copies",
+                 LOG_UINT("files", n), LOG_TEXT("folder", process->folder));
+    }
+}
+
 static int open_folder(struct process *process, struct err *err)
 {
     struct backup_folder folder;
@@ -168,6 +189,7 @@ static int open_folder(struct process *process, struct err *err)
     rc = backup_folder_read(&folder, process->folder, err);
     if (rc == 0) {
         resume_archive(process, &folder);
+        warn_of_plain_files(process, &folder);
     } else {
         process->disk->ops->close(process->lock);
         process->lock = NULL;
@@ -414,6 +436,7 @@ static void record_outcome(struct process *process)
     }
     process->report.news.made++;
     process->report.news.newest = *record;
+    process->lacks_piped = false;
 
     log_info("backup-made", "created a backup and verified it with a test restore",
              LOG_INT("revision", record->revision), LOG_UINT("bytes", record->bytes),
@@ -536,7 +559,8 @@ static bool is_due(struct process *process, int64_t now_ms)
     struct err err;
     const struct backup_record *newest = &process->report.news.newest;
     bool due = newest->taken_ms == 0 || newest->index < process->base_index ||
-               process->space_err.code != 0 || backup_space_wants_backup(&process->space);
+               process->lacks_piped || process->space_err.code != 0 ||
+               backup_space_wants_backup(&process->space);
 
     if (due || now_ms < process->check_ms) {
         return due;

@@ -25,6 +25,7 @@ from rest import Rest, b64
 from support import archive
 from support.app_cluster import AppCluster
 from support.managed import ManagedCluster
+from support.observe import events
 from support.volumes import main, may_mount
 
 MIB = 1 << 20
@@ -357,8 +358,12 @@ class OneMember(Case):
             self.assertEqual(json.loads(reply.readlines()[-1])["result"]["count"], "20")
 
     def test_piped_backups_need_the_reverse_command(self) -> None:
-        self.make(interval="1s", keep="100", pipe="gzip")
-        self.start()
+        member = self.make(keep="100")
+        self.start_once(later={"--backup-pipe": "gzip"})
+        eventually("a full backup follows the new setting",
+                   lambda: member.metric("kvd_backups_total"), SECONDS, 0.1)
+        self.assertTrue(glob.glob(self.backups + "/*/*.db.piped"))
+        self.assertTrue(events(member, "backup-unfiltered"))
         self.check_refuses("m1: .* no --backup-pipe-back", "--rev", self.lose())
 
     def test_skipped_revisions_and_bad_requests_are_refused(self) -> None:
