@@ -277,21 +277,43 @@ static int update(const struct halt_marker *marker, edit_cb cb, struct edit *edi
 
 /* ---- edits ---- */
 
-/* A host has one failure of each kind. A full list gives up one of another change. */
+static bool is_own_of_kind(const struct edit *edit, const json_t *failure,
+                           const json_t *added)
+{
+    return is_own(edit, failure) && strcmp(kind_of(failure), kind_of(added)) == 0;
+}
+
+/* All hosts read the same keys, but they may still be assigned an earlier release. */
+static bool replaces(const json_t *added, const json_t *failure)
+{
+    const json_t *ids = json_object_get(failure, "releases");
+
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        if (!lists(added, "releases", json_array_get(ids, i))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A full list gives up the oldest failure of another change. */
 static void insert(const struct edit *edit, json_t *failures, json_t *added)
 {
     for (size_t i = 0; i < json_array_size(failures); i++) {
         const json_t *failure = json_array_get(failures, i);
 
-        if (!is_own(edit, failure) || strcmp(kind_of(failure), kind_of(added)) != 0) {
-            continue;
-        }
-        if (repeats(added, failure) ||
-            (was_trial(failure) && !was_trial(added) && halts(failure, edit->change))) {
+        if (is_own_of_kind(edit, failure, added) &&
+            (repeats(added, failure) ||
+             (was_trial(failure) && !was_trial(added) && halts(failure, edit->change)))) {
             return;
         }
-        json_array_remove(failures, i);
-        break;
+    }
+    for (size_t i = json_array_size(failures); i-- > 0;) {
+        const json_t *failure = json_array_get(failures, i);
+
+        if (is_own_of_kind(edit, failure, added) && replaces(added, failure)) {
+            json_array_remove(failures, i);
+        }
     }
     for (size_t i = 0; i < FAILURES_MAX && json_array_size(failures) >= FAILURES_MAX;
          i++) {

@@ -146,7 +146,7 @@ static void settle(struct rollout *r)
         request(r, ROLLOUT_REREAD);
     }
     r->phase = PHASE_SETTLED;
-    r->unsaved = r->holds = false;
+    r->unsaved = r->holds = r->ambiguous = false;
     r->now.settled = r->good_proven = true;
     r->good.known = false;
     r->crashes = matches(r) ? 0 : r->crashes;
@@ -196,12 +196,6 @@ static void fall_back(struct rollout *r, const struct rollout_event *event)
 }
 
 /* ---- candidates ---- */
-
-/* Is the candidate the assigned configuration? */
-static bool is_assigned(const struct rollout *r)
-{
-    return !r->refresh || r->damaged;
-}
 
 /* Local edits stay until the inputs change. */
 static bool is_installed(const struct rollout *r)
@@ -413,6 +407,7 @@ static void on_checked(struct rollout *r, const struct rollout_event *event)
 
 static void on_installed(struct rollout *r, const struct rollout_event *event)
 {
+    r->ambiguous |= r->good.known && r->rules.signal != 0 && r->program == PROGRAM_RUNS;
     if (!r->good.known && r->rules.files) {
         r->good = r->now;
     }
@@ -451,6 +446,7 @@ static bool must_hold(const struct rollout *r)
 static bool is_superseded(const struct rollout *r)
 {
     return r->unread >= CHANGE_POINTER ||
+           (r->wanted.state == HOST_FAILED && applies(r, &r->wanted)) ||
            (r->refresh ? strcmp(r->next.stored, r->now.stored) != 0
                        : !same_inputs(&r->next, &r->wanted.version));
 }
@@ -529,7 +525,9 @@ static bool died_of_signal(const struct rollout *r, const struct rollout_event *
 static void on_ended(struct rollout *r, const struct rollout_event *event)
 {
     bool failed = is_on_trial(r) && is_failure(r, event->code);
+    bool unexplained = failed && r->ambiguous; /* a new process must show the cause */
 
+    r->ambiguous = false;
     r->program = PROGRAM_DOWN;
     r->kill_ms = 0;
     if (r->shutdown_signal != 0) {
@@ -539,7 +537,7 @@ static void on_ended(struct rollout *r, const struct rollout_event *event)
     if (r->stale) {
         return;
     }
-    if (died_of_signal(r, event)) {
+    if (unexplained || died_of_signal(r, event)) {
         begin_trial(r, is_on_trial(r) ? r->phase : PHASE_TRIAL, event->now_ms);
         return;
     }

@@ -13,6 +13,7 @@
  * - The last known good configuration is kept until its successor has settled.
  * - A configuration that the program failed with is not tried again until its inputs
  *   change, except once if the program failed with the previous one too.
+ * - A configuration is not blamed for a failure that an unsettled change may have caused.
  * - A candidate is not installed after the host's pointer is known to have changed.
  * - A rollback is not refused because of the files that it replaces.
  * - The running release receives template updates while another one is rejected.
@@ -231,8 +232,9 @@ struct rollout {
 
     enum rollout_phase phase;
     enum rollout_program program;
-    bool holds;             /* the trial keeps an --at-most slot */
-    bool signaled;          /* the program has been sent --signal since its start */
+    bool holds;     /* the trial keeps an --at-most slot */
+    bool signaled;  /* the program has been sent --signal since its start */
+    bool ambiguous; /* its process has also seen a change whose trial was cut short */
     int64_t notified_ms;    /* when it was last started or signaled */
     bool stale;             /* the program has not seen `now` yet */
     char why[ERR_TEXT_MAX]; /* how the program failed, with BROKEN and RECOVERY */

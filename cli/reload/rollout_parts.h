@@ -18,6 +18,12 @@ static inline bool is_on_trial(const struct rollout *r)
            r->phase == PHASE_RECOVERY;
 }
 
+/* Is the candidate the assigned configuration? */
+static inline bool is_assigned(const struct rollout *r)
+{
+    return !r->refresh || r->damaged;
+}
+
 /* Is the wanted version known, and installed? */
 static inline bool matches(const struct rollout *r)
 {

@@ -5,6 +5,7 @@
  *     picky   the check of the first host rejects them, unless they also have "cure"
  *     typo    the check rejects any files while these are installed
  *     crash   the program fails
+ *     late    with "crash": it does so shortly before the end of its trial
  *     wedge   the program fails, and for a while with any other files too
  *     hang    an --each command takes HANG_MS */
 #ifndef KVD_TESTS_UNIT_CLI_RELOAD_MODEL_CHILDREN_H
@@ -124,7 +125,8 @@ static void show_program(void)
     m->wedged_ms = has(files, "wedge") ? now_ms + WEDGE_MS : m->wedged_ms;
     if (has(files, "crash") || now_ms < m->wedged_ms ||
         (m->options.each && fails(FAULT_COMMAND))) {
-        end_process(program, draw(200), 1);
+        end_process(program, has(files, "late") ? m->options.settle_ms - 100 : draw(200),
+                    1);
     } else if (m->options.each) {
         end_process(program, has(files, "hang") ? HANG_MS : draw(200), 0);
     }

@@ -3,8 +3,9 @@
  * a busy key and a few episodes. The invariants, by the number in each message:
  *
  * 1. --at-most limits the hosts on trial, and a failure in any layer halts the rollout.
- * 2. A halt keeps its reason, and ends when the failed host succeeds, not when it stops.
- *    A failed release is tried again only a bounded number of times.
+ * 2. A halt keeps its reason, and ends when the failed host succeeds, not when it stops
+ *    or fails with another release. A failed release is tried again only a bounded
+ *    number of times.
  * 3. No host installs a withdrawn release, or looks current with stale files or a hanging
  *    command.
  * 4. Neither the files that it replaces nor kvctl's own signal condemn a good change.
@@ -23,7 +24,7 @@
 #define AWAY_MS  65000 /* without a report, a host is unreachable */
 
 struct observed {
-    bool away;        /* it is stopped, or does not follow /app */
+    bool away;        /* it is stopped, or does not follow /app/current */
     int newest[2];    /* the highest release number that each layer has had */
     int64_t trial_ms; /* when its last trial with a slot began; 0: it has ended */
     bool victim;      /* it has tried the bad change with a slot */
@@ -360,6 +361,61 @@ static void release_bad(void)
     expect_layer_applied(layer, "5: --wait fails for a rollback");
 }
 
+static bool any_runs(const char *text)
+{
+    for (size_t i = 0; i < HOSTS; i++) {
+        if (has(machines[i].seen, text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With --signal, the process that has read the bad release also gets its successor. */
+static void replace_during_trial(void)
+{
+    int previous = release_of(0);
+
+    publish(0, "latecrash");
+    for (int64_t until_ms = now_ms + RETRIED_MS; !any_runs("latecrash"); pause_ms(100)) {
+        verify(now_ms < until_ms, "5: no host tries a release");
+    }
+    if (draw(2) == 0) {
+        withdraw(0, previous);
+    } else {
+        publish(0, "");
+    }
+    expect_layer_applied(0, "4: the failure of a release condemns its successor");
+}
+
+/* The other hosts are not switched, so observe_program requires that they keep waiting.
+ */
+static void try_bad_fix_on_failed_host(void)
+{
+    int previous = release_of(0);
+    struct name canary;
+
+    if (here()->options.at_most != 1 || fleet.busy_ms != 0) {
+        return;
+    }
+    publish(0, "crash");
+    verify(!wait_for(0, false), "5: --wait succeeds for a bad release");
+    pause_ms(15000);
+    for (running->host = 0; !observed()->victim; running->host++) {
+        verify(running->host + 1 < HOSTS, "6: no host has tried the failed release");
+    }
+    canary = join("/app/current@", here()->name);
+    observed()->away = true;
+    w.canary = canary.text;
+    publish(0, here()->options.check != NULL && draw(2) == 0 ? "refuse" : "crash");
+    w.canary = NULL;
+    pause_ms(30000);
+    change_key(canary.text, NULL);
+    withdraw(0, previous);
+    observed()->away = false;
+    expect_layer_applied(0, "5: --wait fails for a rollback");
+}
+
 static void release_typo_or_hang(void)
 {
     bool hangs = here()->options.each && draw(2) == 0;
@@ -516,10 +572,20 @@ static void begin_fleet(int seed)
 
 static void run_fleet(int seed)
 {
-    static void (*const episodes[])(void) = {
-        release_good,         release_bad,         release_bad,      release_bad,
-        release_typo_or_hang, change_key_value,    change_key_value, change_key_value,
-        add_cache_file,       release_without_host};
+    static void (*const episodes[])(void) = {release_good,
+                                             release_bad,
+                                             release_bad,
+                                             release_bad,
+                                             release_typo_or_hang,
+                                             change_key_value,
+                                             change_key_value,
+                                             change_key_value,
+                                             add_cache_file,
+                                             release_without_host,
+                                             replace_during_trial,
+                                             replace_during_trial,
+                                             try_bad_fix_on_failed_host,
+                                             try_bad_fix_on_failed_host};
     pthread_t observer, busy;
 
     begin_fleet(seed);

@@ -25,10 +25,11 @@ static struct {
     enum layer layers[2];
     char folder[40];
     int n_releases;
-    int previous;      /* the release of /app before the last one */
-    int64_t saved_rev; /* for a restore */
-    bool edited;       /* since the last release */
-    bool ever_stuck;   /* a restore may bring back what needed a switch */
+    int previous;       /* the release of /app before the last one */
+    const char *canary; /* the pointer that publish sets instead of the default one */
+    int64_t saved_rev;  /* for a restore */
+    bool edited;        /* since the last release */
+    bool ever_stuck;    /* a restore may bring back what needed a switch */
     int64_t edited_ms;
     struct files wanted;
     int64_t
@@ -159,6 +160,10 @@ static void publish(size_t layer, const char *flaw)
     if (releases) {
         snprintf(manifest, sizeof(manifest), "{\"files\":%d,\"sha256\":\"%s\"}", n, text);
         change_key(join(id, ".json").text, manifest);
+    }
+    if (releases && w.canary != NULL) {
+        change_key(w.canary, base.text);
+    } else if (releases) {
         switch_to(layer, w.n_releases);
     }
     commit();

@@ -523,6 +523,22 @@ Test(model, a_rollback_waits_for_the_trial_of_the_restored_files)
     end_story();
 }
 
+Test(model, a_signaled_program_does_not_fail_the_successor_of_a_bad_release)
+{
+    begin_story(LAYER_RELEASES, LAYER_NONE, false);
+    stop_hosts();
+    for (running->host = 0; running->host < HOSTS; running->host++) {
+        here()->options.signal = SIGHUP;
+        start_host();
+    }
+    running->host = 0;
+    for (int i = 0; i < 4; i++) {
+        pause_ms(15000);
+        replace_during_trial();
+    }
+    end_story();
+}
+
 Test(model, a_host_that_rejects_all_files_does_not_halt_a_rollback)
 {
     int previous;
