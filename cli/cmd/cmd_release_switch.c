@@ -151,6 +151,60 @@ static struct release_step outcome_of(const struct switching *done)
     return (struct release_step){0};
 }
 
+/* Does the host have a release that a withdrawn pointer named, and that it should drop?
+ */
+static bool has_withdrawn(const struct host_info *info,
+                          const struct release_switch *record)
+{
+    struct slice id = info->trying.len > 0 ? info->trying : info->release;
+
+    for (size_t i = 0; i < record->n_steps; i++) {
+        if (id.len > 0 && slice_eq(id, record->steps[i].from)) {
+            return info->connected && !slice_eq(id, info->assigned);
+        }
+    }
+    return false;
+}
+
+/* Without a default release, a host can drop a withdrawn one only for another canary. */
+static enum exit_code wait_without_default(struct session *session, const char *prefix,
+                                           const struct release_switch *record,
+                                           int64_t wait_ms, struct err *err)
+{
+    struct release_step step = {0};
+    struct hosts hosts;
+    int rc = hosts_read(&hosts, session_client(session), prefix, &session->arena, err);
+    enum exit_code code = EXIT_OK;
+
+    if (rc != 0) {
+        err_prefix(err, rc,
+                   "the release is withdrawn, but the wait for its hosts failed");
+        return exit_code_of(rc);
+    }
+    for (size_t i = 0; i < hosts.n && code == EXIT_OK; i++) {
+        const struct host_info *info = &hosts.items[i];
+
+        if (has_withdrawn(info, record) && info->pointer != NULL) {
+            step = (struct release_step){.who = info->pointer->who, .to = info->assigned};
+        } else if (has_withdrawn(info, record)) {
+            char *name = quote_unless_plain(slice_str(info->name));
+
+            err_set(err, ERR_REFUSED,
+                    "%s keeps the withdrawn files, because no other release is assigned "
+                    "to it",
+                    name);
+            free(name);
+            code = EXIT_HOST;
+        }
+    }
+    if (code == EXIT_OK && step.to.len > 0) {
+        code = release_wait_withdrawn(session, prefix, &step, record,
+                                      clock_after(wait_ms), err);
+    }
+    hosts_free(&hosts);
+    return code;
+}
+
 static enum exit_code wait_for_hosts(struct session *session, const char *prefix,
                                      const struct switching *done, int64_t wait_ms,
                                      struct err *err)
@@ -159,7 +213,17 @@ static enum exit_code wait_for_hosts(struct session *session, const char *prefix
     struct release_step step = outcome_of(done);
     bool withdraws = record->back.id.len > 0 || record->steps[0].to.len == 0;
 
-    return wait_ms > 0 && step.to.len > 0
+    if (step.to.len == 0) {
+        fflush(session->printer.out);
+        fprintf(stderr,
+                "warning: %s has no current release to return to; hosts keep the "
+                "withdrawn files until "
+                "they get another release or restart without this prefix\n",
+                prefix);
+        return wait_ms > 0 ? wait_without_default(session, prefix, record, wait_ms, err)
+                           : EXIT_OK;
+    }
+    return wait_ms > 0
                ? release_wait_withdrawn(session, prefix, &step, withdraws ? record : NULL,
                                         clock_after(wait_ms), err)
                : EXIT_OK;
@@ -258,17 +322,16 @@ static size_t switches_since(const struct release_pointers *pointers,
     return pointers->n_log;
 }
 
-/* Returns the pointer activated last, except those to the ignored release. Pointers that
- * kvctl undo restored share a revision. */
-static const struct release_pointer *newest(const struct release_pointers *pointers,
-                                            struct slice ignored)
+/* Returns the pointer activated last. Pointers that kvctl undo restored share a revision.
+ */
+static const struct release_pointer *newest(const struct release_pointers *pointers)
 {
     const struct release_pointer *found = NULL;
 
     for (size_t i = 0; i < pointers->n; i++) {
         const struct release_pointer *pointer = &pointers->items[i];
 
-        if (pointer->name.id.len > 0 && !slice_eq(pointer->name.id, ignored) &&
+        if (pointer->name.id.len > 0 &&
             (found == NULL || pointer->rev > found->rev ||
              (pointer->rev == found->rev &&
               switches_since(pointers, pointer) < switches_since(pointers, found)))) {
@@ -311,21 +374,20 @@ static int find_target(const struct catalog *catalog, const char *prefix,
 }
 
 /* The operator may have meant the current release, without knowing of the canary. */
-static void explain_withdrawal(const struct switching *done, const char *prefix)
+static void explain_withdrawal(const struct switching *done)
 {
-    const struct release_pointer *next = newest(done->before, done->record.back.id);
-    char *assigned, *id;
+    char *assigned;
 
-    if (next == NULL) {
+    if (done->record.n_after == 0) {
         return;
     }
     assigned = mem_strdup("");
     for (size_t i = 0; i < done->record.n_after; i++) {
         const struct release_pointer *pointer = &done->record.after[i];
         char *who = quote_unless_plain(pointer->who);
+        char *id = switching_id_text(pointer->name.id);
         char *before = assigned;
 
-        id = switching_id_text(pointer->name.id);
         assigned = mem_printf("%s%s%s (%s%s)", before, i > 0 ? ", " : "", id,
                               pointer->who.len > 0 ? "@" : "current",
                               pointer->who.len > 0 ? who : "");
@@ -333,12 +395,8 @@ static void explain_withdrawal(const struct switching *done, const char *prefix)
         free(before);
         free(who);
     }
-    id = switching_id_text(next->name.id);
-    fprintf(stderr,
-            "warning: only a canary was withdrawn; the hosts now get %s. To roll back %s "
-            "too: kvctl release rollback %s\n",
-            assigned, id, prefix);
-    free(id);
+    fprintf(stderr, "warning: only a canary was withdrawn; the hosts now get %s\n",
+            assigned);
     free(assigned);
 }
 
@@ -358,7 +416,7 @@ static int roll_back(struct session *session, const char *prefix,
     if (rc != 0) {
         return rc;
     }
-    last = newest(&catalog.pointers, slice_of(NULL, 0));
+    last = newest(&catalog.pointers);
     if (last == NULL) {
         return err_set(err, ERR_NOT_FOUND, "nothing is released under %s", prefix);
     }
@@ -375,7 +433,7 @@ static int roll_back(struct session *session, const char *prefix,
     rc = send(session, &catalog, info, plan, options->strict, err);
     if (rc == 0 && catalog_is_for_canaries(&plan->record)) {
         fflush(session->printer.out);
-        explain_withdrawal(plan, prefix);
+        explain_withdrawal(plan);
     }
     return rc;
 }

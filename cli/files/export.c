@@ -214,16 +214,19 @@ int export_refuse(const struct export *ex, const char *what, struct err *err)
     int rc;
 
     if (ex->beside_releases) {
-        why = mem_printf("%.*s is missing, though there are releases",
-                         (int)layout->current.len, (const char *)layout->current.ptr);
-    } else if (slice_eq(ex->base, layout->pointer)) {
-        why = mem_printf("%s %.*s, which %.*s names", what, (int)ex->base.len,
-                         (const char *)ex->base.ptr, (int)layout->current.len,
-                         (const char *)layout->current.ptr);
-    } else {
+        return err_set(
+            err, ERR_NOT_FOUND,
+            "%.*s is missing, though there are releases; import a release, or, "
+            "if that key was deleted by mistake, restore it with kvctl release switch",
+            (int)layout->current.len, (const char *)layout->current.ptr);
+    }
+    if (!slice_eq(ex->base, layout->pointer)) {
         return err_set(err, ERR_NOT_FOUND, "%s %.*s", what, (int)ex->base.len,
                        (const char *)ex->base.ptr);
     }
+    why = mem_printf("%s %.*s, which %.*s names", what, (int)ex->base.len,
+                     (const char *)ex->base.ptr, (int)layout->current.len,
+                     (const char *)layout->current.ptr);
     rc = refuse(layout, why, err);
     free(why);
     return rc;

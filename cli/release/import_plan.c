@@ -223,7 +223,7 @@ static int use_id(struct import_plan *plan, const struct release_info *info,
                ? 0
                : err_set(err, ERR_EXISTS,
                          "release %s already exists with different files; choose "
-                         "another --release-id, or omit it",
+                         "another --release-id",
                          plan->import->options->release_id);
 }
 

@@ -15,8 +15,7 @@ from support.cli import CONDITION, ERROR, INPUT, OK
 from support.cli_release import P, Case
 from support.cli_servers import needs_managed
 
-WITHDRAWN = ("warning: only a canary was withdrawn; the hosts now get %s. To roll back %s too: "
-             "kvctl release rollback /app\n")
+WITHDRAWN = "warning: only a canary was withdrawn; the hosts now get %s\n"
 
 
 class Scenarios(Case):
@@ -186,14 +185,14 @@ class Imports(Case):
         self.port(1)
         for name in ("v1", "revert"):
             self.import_release("--release-id", name, "--to", "canary")
-            self.assertIn(WITHDRAWN % ("v2 (current), v0 (@eu)", "v0"),
+            self.assertIn(WITHDRAWN % "v2 (current), v0 (@eu)",
                           self.kvctl("release", "rollback", P))
         self.import_release("--to", "canary", "--dry-run")
         os.chmod(self.path("conf/server.conf"), 0o755)
         self.import_release("--release-id", "modes", "--to", "canary")
         self.kvctl("release", "rollback", P)
         self.assertIn("rolled back as modes", self.import_release("--to", "eu", code=CONDITION))
-        self.assertIn(WITHDRAWN % ("v2 (current)", "v2"), self.kvctl("release", "rollback", P))
+        self.assertIn(WITHDRAWN % "v2 (current)", self.kvctl("release", "rollback", P))
         self.prints("switched /app/current from v2 back to v1, at revision REV\n",
                     "release", "rollback", P)
 
@@ -235,7 +234,7 @@ class Imports(Case):
             self.import_release("--release-id", "r%d" % number, *who)
         self.delete_and_undo()
         self.prints("switched /app/current@eu from r3 back to none, at revision REV\n" +
-                    WITHDRAWN % ("r2 (current)", "r2"),
+                    WITHDRAWN % "r2 (current)",
                     "release", "rollback", P)
 
     def test_some_hosts_first(self):
@@ -255,7 +254,7 @@ class Imports(Case):
         self.port(3)
         self.import_release("--release-id", "v3", "--to", "web-1")
         self.prints("switched /app/current@web-1 from v3 back to none, at revision REV\n" +
-                    WITHDRAWN % ("v2 (current)", "v2"),
+                    WITHDRAWN % "v2 (current)",
                     "release", "rollback", P)
         self.assertEqual(self.current(), "/releases/v2/")
 

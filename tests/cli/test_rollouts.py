@@ -5,6 +5,7 @@ messages, permissions and containers.
 Environment: as for test_hosts.py. The last line is "N passed, N failed".
 """
 
+import json
 import os
 import signal
 import struct
@@ -61,6 +62,18 @@ class Failures(RolloutCase):
         self.assertIn("the assigned release runs on 2 of 2 hosts",
                       self.out("release", "rollback", self.prefix, "--wait", "30s"))
         self.assertEqual(self.read("web-2/server.conf"), "port=2\n")
+
+    def test_wait_fails_if_a_canary_has_no_release_to_return_to(self) -> None:
+        self.release("v1", "port=1\n", "--to", "eu")
+        self.host("web-1", "--label", "eu")
+        self.release("v2", "port=2\n", "--to", "web-1", "--wait", "30s").check_returncode()
+        self.out("release", "switch", self.prefix, "none", "--to", "web-1", "--wait", "30s")
+        self.assertEqual(self.read("web-1/server.conf"), "port=1\n")
+        errors = self.expect(HOST, "release", "rollback", self.prefix, "--wait", "30s").stderr
+        self.assertIn(b"has no current release to return to", errors)
+        self.assertIn(b"web-1 keeps the withdrawn files", errors)
+        self.assertIn("import a release", self.reports("web-1", state="refused")["why"])
+        self.release("v3", "port=3\n", "--wait", "30s").check_returncode()
 
     def test_wait_names_a_host_that_runs_no_release(self):
         self.running_host("--each", program=". $KVD_RELOAD_DIR/server.conf; [ ! -e %s ]"
@@ -202,6 +215,14 @@ class Convergence(RolloutCase):
         self.expect(HOST, "import", self.path("top"), "--prefix", top, "--release-id", "t2",
                     "--wait", "30s")
         self.out("put", self.prefix + ".db", "bad")
+        revision = self.client.get((self.prefix + ".db").encode()).mod_revision
+
+        def refused_again() -> bool:
+            report = json.loads(self.client.get((top + ".hosts/web-1").encode()).value)
+            return report["state"] == "refused" and report["revision"] >= revision
+
+        # While the host checks t2 with the new value, it may report no difference for 2 seconds.
+        eventually("t2 is refused with the new value", refused_again)
         self.reports("web-1" + top, why="it has not applied the latest change yet")
         self.status(HOST)
         self.out("put", self.prefix + ".db", "two")
