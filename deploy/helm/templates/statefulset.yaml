@@ -89,8 +89,8 @@ spec:
             httpGet: {path: /livez, port: pages}
             periodSeconds: 10
             failureThreshold: 6
-          readinessProbe:
-            httpGet: {path: /readyz, port: pages}
+          readinessProbe:  # equal claims fill together, and full members still serve reads
+            httpGet: {path: "/readyz?exclude=disk", port: pages}
             periodSeconds: 5
           resources: {{ toJson .Values.resources }}
           securityContext:
