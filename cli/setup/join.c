@@ -24,6 +24,7 @@
 #include "cli/setup/standing.h"
 #include "cli/trust/enroll.h"
 #include "node/backup/backup_test_copy.h"
+#include "node/offline/member_dir.h"
 #include "node/pki/trust_dir.h"
 
 /* Both requests wait for members that are starting or electing a leader; this long unless
@@ -150,6 +151,12 @@ static int check(struct joiner *j, struct err *err)
 
     if (rc == 0) {
         rc = installation_prepare(j->in, err);
+    }
+    /* kvd would refuse to start, and leave the cluster with an unstarted member. */
+    if (rc == 0 && j->in->container != NULL &&
+        (j->in->action != ACTION_RESUME || !j->in->here.has_data)) {
+        rc = member_dir_check_space(j->in->data_dir, "a new member",
+                                    DISK_SPACE_MIN - STATE_SPACE_RESERVE, err);
     }
     if (rc != 0 || network_probe_start(j->in, &probe, err) != 0) {
         return err->code;
