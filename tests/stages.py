@@ -59,7 +59,7 @@ THIRD = (
     "cluster/emergencies", "cluster/init_from", "cluster/key_rotation", "cluster/listed_peers",
     "cluster/managed_remedies", "cluster/member_backups", "cluster/member_each",
     "cluster/recover_exact", "cluster/recovery", "cluster/remedies", "cluster/reseed",
-    "cluster/rotation", "cluster/setup_machine",
+    "cluster/rotation", "cluster/setup_machine", "cluster/supervise_guards",
 )
 
 # These take over a minute, and start first so that all lanes end at about the same time.

@@ -34,7 +34,6 @@ static const enum container_duty duties[N_VOLUME_STATES][N_OUTLOOKS] = {
 #define FORCE CONSENT_FORCE
 #define NO    CONSENT_NO
 
-/* --from-survivor has the CA, and so compares itself with running members anyway. */
 static const struct {
     enum container_outlook outlook;
     enum container_consent create, restore, survivor;
@@ -42,14 +41,14 @@ static const struct {
     [CONTAINER_EMPTY]       = {OUTLOOK_EMPTY,      YES,   YES,   YES},
     [CONTAINER_BACKUPS]     = {OUTLOOK_BACKUPS,    FORCE, YES,   YES},
     [CONTAINER_JOINING]     = {OUTLOOK_BACKUPS,    NO,    YES,   YES},
-    [CONTAINER_MEMBER]      = {OUTLOOK_NO_QUORUM,  NO,    FORCE, YES},
+    [CONTAINER_MEMBER]      = {OUTLOOK_NO_QUORUM,  NO,    FORCE, FORCE},
     [CONTAINER_FORMER]      = {OUTLOOK_BACKUPS,    NO,    YES,   YES},
     [CONTAINER_SETUP]       = {OUTLOOK_SETUP,      NO,    NO,    NO},
     [CONTAINER_INTERRUPTED] = {OUTLOOK_FILES,      NO,    FORCE, FORCE},
     [CONTAINER_UNUSABLE]    = {OUTLOOK_FILES,      NO,    YES,   YES},
-    [CONTAINER_RUNNING]     = {OUTLOOK_NO_QUORUM,  NO,    FORCE, YES},
+    [CONTAINER_RUNNING]     = {OUTLOOK_NO_QUORUM,  NO,    FORCE, FORCE},
     [CONTAINER_QUORUM]      = {OUTLOOK_QUORUM,     NO,    NO,    NO},
-    [CONTAINER_UNVERIFIED]  = {OUTLOOK_UNVERIFIED, NO,    FORCE, YES},
+    [CONTAINER_UNVERIFIED]  = {OUTLOOK_UNVERIFIED, NO,    FORCE, FORCE},
     [CONTAINER_SILENT]      = {OUTLOOK_SILENT,     FORCE, YES,   YES},
 };
 /* clang-format on */
@@ -95,6 +94,36 @@ bool container_plan_asks(enum container_state volume)
            container_plan_duty(volume, OUTLOOK_QUORUM);
 }
 
+static bool is_rival(const struct sighting *other, uint64_t own)
+{
+    return own != 0 && other->state == CONTAINER_QUORUM && other->cluster_id != own;
+}
+
+const struct sighting *container_plan_rival(const struct sighting *others, size_t n,
+                                            uint64_t own)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (is_rival(&others[i], own)) {
+            return &others[i];
+        }
+    }
+    return NULL;
+}
+
+bool container_plan_yields(const struct sighting *others, size_t n, uint64_t own,
+                           uint64_t predecessor)
+{
+    bool yields = false;
+
+    for (size_t i = 0; i < n; i++) {
+        if (others[i].cluster_id == own) {
+            return false;
+        }
+        yields |= is_rival(&others[i], own) && others[i].cluster_id != predecessor;
+    }
+    return yields;
+}
+
 /* Two containers with different lists might each ask only a part of the others. */
 enum container_consent container_plan_consent(enum setup_goal goal,
                                               const struct sighting *other)
@@ -103,6 +132,11 @@ enum container_consent container_plan_consent(enum setup_goal goal,
     CHECK(other->state < N_CONTAINER_STATES);
     if (goal == GOAL_CREATE) {
         return other->has_other_list ? CONSENT_NO : by_other[other->state].create;
+    }
+    if (goal == GOAL_SURVIVOR && other->is_compared &&
+        (other->state == CONTAINER_MEMBER || other->state == CONTAINER_RUNNING ||
+         other->state == CONTAINER_UNVERIFIED)) {
+        return CONSENT_YES;
     }
     return goal == GOAL_RESTORE ? by_other[other->state].restore
                                 : by_other[other->state].survivor;

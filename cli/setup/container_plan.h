@@ -37,6 +37,7 @@ struct sighting {
     bool is_voter;
     bool is_removed;     /* the key that asked */
     bool has_other_list; /* of addresses; known only from a supervisor */
+    bool is_compared;    /* a recovery has found its member running, and checked it */
     struct err why;      /* it is unverified or silent */
 };
 
@@ -83,6 +84,16 @@ enum container_duty container_plan_duty(enum container_state volume,
 
 /* Whether the duty depends on the outlook. */
 bool container_plan_asks(enum container_state volume);
+
+/* Another container that has a quorum in another cluster than `own`, or NULL. */
+const struct sighting *container_plan_rival(const struct sighting *others, size_t n,
+                                            uint64_t own);
+
+/* Whether a stopped member of the cluster `own` must stay stopped, because it would start
+ * a second cluster. It starts beside its predecessor, whose members must learn from it
+ * that they were dropped, and also if its own cluster is running anyway. */
+bool container_plan_yields(const struct sighting *others, size_t n, uint64_t own,
+                           uint64_t predecessor);
 
 enum container_consent { CONSENT_INVALID, CONSENT_YES, CONSENT_FORCE, CONSENT_NO };
 

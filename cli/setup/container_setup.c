@@ -8,6 +8,7 @@
 #include "cli/setup/census.h"
 #include "cli/setup/container_beacon.h"
 #include "cli/setup/container_volume.h"
+#include "cli/setup/network.h"
 
 #define SUPERVISOR_MS 5000
 #define NAMES_MS      45000 /* Kubernetes caches names for 30 seconds */
@@ -123,6 +124,93 @@ int container_setup_invite(struct installation *in, struct token *token, bool *i
     return err_prefix(err, err->code, "nothing was changed");
 }
 
+/* ---- before a recovery ---- */
+
+/* A census omits its own container, so this one asks as if from another. */
+static bool own_member_is_starting(const struct container *c, struct census *census)
+{
+    struct container other = *c;
+    struct container_volume volume;
+
+    container_volume_open(&volume, c);
+    container_volume_close(&volume);
+    other.others[0] = c->own;
+    other.n_others = 1;
+    return volume.state == CONTAINER_MEMBER &&
+           census_take(census, &other, NULL, &(struct err){0}) == 0 &&
+           census->others[0].cluster_id == 0;
+}
+
+/* A member that was seen waiting is silent or unverified until its kvd serves. */
+static const char *find_starting(const struct census *census,
+                                 bool is_starting[LIMIT_MEMBERS])
+{
+    const char *found = NULL;
+
+    for (size_t i = 0; i < census->n; i++) {
+        enum container_state state = census->others[i].state;
+
+        if (state != CONTAINER_SILENT && state != CONTAINER_UNVERIFIED) {
+            is_starting[i] = state == CONTAINER_MEMBER;
+        }
+        found = is_starting[i] ? census->others[i].address : found;
+    }
+    return found;
+}
+
+/* A survivor reads its own data, running or not. Later checks deal with a quorum. */
+int container_setup_settle(struct installation *in, struct err *err)
+{
+    const struct container *c = in->container;
+    struct census *census = arena_zero(&in->arena, sizeof(*census));
+    int64_t deadline_ms = container_setup_deadline_ms(in);
+    bool is_starting[LIMIT_MEMBERS] = {0};
+    bool has_printed = false;
+
+    if (in->options.force) {
+        return 0;
+    }
+    do {
+        const char *address;
+
+        if (census_take(census, c, NULL, err) != 0) {
+            return err_prefix(err, err->code, "nothing was changed");
+        }
+        if (census->outlook <= OUTLOOK_QUORUM) {
+            return 0;
+        }
+        address = find_starting(census, is_starting);
+        if (address == NULL && in->goal == GOAL_RESTORE &&
+            own_member_is_starting(c, census)) {
+            address = c->own.text;
+        }
+        if (address == NULL) {
+            return 0;
+        }
+        err_set(err, ERR_REFUSED,
+                "%s has a member that is not serving yet, and may have later writes",
+                address);
+    } while (wait_for(err->text, deadline_ms, &has_printed));
+    in->remedy = "See that container's log, and repeat this command once its member "
+                 "runs. To lose any such writes, add --force";
+    return err_prefix(err, err->code, "nothing was changed");
+}
+
+static bool is_compared(struct installation *in, const struct old_cluster *old,
+                        const struct container_address *other)
+{
+    const char *ip = network_canonical_ip(in, other->host);
+    const char *url = installation_url(in, ip ? ip : other->host, other->port + 1);
+
+    for (size_t i = 0; old != NULL && i < old->n_members; i++) {
+        if (old->members[i].running &&
+            strcasecmp(old->members[i].is.peer_url, url) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- before kvd init ---- */
 
 static const char *find_remedy(const struct installation *in,
@@ -150,6 +238,10 @@ static const char *find_remedy(const struct installation *in,
     if (in->goal == GOAL_CREATE) {
         return "To keep that data, see that container's log. To discard it, remove that "
                "container's volume";
+    }
+    if (in->goal == GOAL_SURVIVOR && other->state != CONTAINER_INTERRUPTED) {
+        return "That member was not compared with this one. If it has just started, "
+               "repeat this command. To lose any writes that only it has, add --force";
     }
     return other->state == CONTAINER_INTERRUPTED
                ? "Repeat that command there or, to abandon it, add --force"
@@ -232,7 +324,8 @@ static int check_own_volume(struct installation *in, struct err *err)
     return 0;
 }
 
-static int check_others(struct installation *in, struct err *err)
+static int check_others(struct installation *in, const struct old_cluster *old,
+                        struct err *err)
 {
     struct census *census = arena_zero(&in->arena, sizeof(*census));
     int64_t deadline_ms = container_setup_deadline_ms(in);
@@ -241,8 +334,13 @@ static int check_others(struct installation *in, struct err *err)
 
     while (census_take(census, in->container, NULL, err) == 0) {
         bool is_final = false;
-        const struct sighting *other = find_objection(in, census, &is_final);
+        const struct sighting *other;
 
+        for (size_t i = 0; i < census->n; i++) {
+            census->others[i].is_compared =
+                is_compared(in, old, &in->container->others[i]);
+        }
+        other = find_objection(in, census, &is_final);
         if (other == NULL && (is_repeated || !is_unsettled(census))) {
             note_awaited(in->container, census);
             return 0;
@@ -262,14 +360,15 @@ static int check_others(struct installation *in, struct err *err)
 }
 
 /* A running cluster is the better explanation for backups, so the others come first. */
-int container_setup_check(struct installation *in, struct err *err)
+int container_setup_check(struct installation *in, const struct old_cluster *old,
+                          struct err *err)
 {
     int rc;
 
     if (!in->options.dry_run) {
         container_beacon_start(in->container);
     }
-    rc = check_others(in, err);
+    rc = check_others(in, old, err);
     return rc == 0 && in->action == ACTION_BEGIN ? check_own_volume(in, err) : rc;
 }
 

@@ -106,6 +106,9 @@ static enum container_state classify_member(struct installation *in,
 
     (void)member_dir_identity(in->data_dir, &out->cluster_id, &(uint64_t){0},
                               &(struct err){0});
+    out->predecessor = (uint64_t)in->here.record.predecessor;
+    out->is_alone = plan_recovers(in->here.record.goal) && in->here.trust != NULL &&
+                    in->here.trust->peers->n_members == 1;
     out->key = installation_old_key(in);
     if (out->key != NULL) {
         name_mark(out->key, mark);

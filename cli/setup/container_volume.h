@@ -9,8 +9,10 @@
 struct container_volume {
     enum container_state state; /* by the files alone, so never CONTAINER_SETUP */
     uint64_t cluster_id;        /* of a member's data, or 0 */
-    struct cert *key;           /* a member's, or NULL */
-    struct err why;             /* of an interrupted or unusable one, with the remedy */
+    uint64_t predecessor; /* the cluster that this member was recovered from, or 0 */
+    bool is_alone;        /* a recovered member that no other has joined */
+    struct cert *key;     /* a member's, or NULL */
+    struct err why;       /* of an interrupted or unusable one, with the remedy */
 };
 
 /* Changes nothing. */

@@ -34,6 +34,7 @@ static const struct {
     {"context", AT(context), 1},
     {"expires_ms", AT(expires_ms), 0},
     {"recovery", AT(recovery), RECOVERY_UNKNOWN},
+    {"predecessor", AT(predecessor), 0},
 };
 
 bool member_name_valid(const char *name)

@@ -40,9 +40,10 @@ struct setup_record {
     int64_t client_port;
     int64_t peer_port;
     int64_t lifetime_s;
-    int64_t context;    /* see admin_context_name; 0: not chosen yet */
-    int64_t expires_ms; /* of the invitations of init */
-    int64_t recovery;   /* an enum recovery_kind */
+    int64_t context;     /* see admin_context_name; 0: not chosen yet */
+    int64_t expires_ms;  /* of the invitations of init */
+    int64_t recovery;    /* an enum recovery_kind */
+    int64_t predecessor; /* the ID of the cluster that a recovery's data is from, or 0 */
     bool done;
 };
 

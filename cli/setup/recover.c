@@ -130,11 +130,12 @@ static void report_members(struct recovery *r)
                     "machine is a member. To test a restore, use another machine.");
     }
     if (names != NULL && in->container != NULL) {
-        add_line(r, installation_printf(in,
-                                        "Dropped members: %s. Each that still has its "
-                                        "volume stops once it reaches this member, and "
-                                        "waits for kvd join.",
-                                        names));
+        add_line(r, installation_printf(
+                        in,
+                        "Dropped members: %s. Start their containers only while this "
+                        "member runs, or they may serve a second cluster. Each that "
+                        "still has its volume needs kvd join; see its log.",
+                        names));
     } else if (names != NULL) {
         add_line(r, installation_printf(in,
                                         "Dropped members: %s. Run kvd join on each, or "
@@ -319,7 +320,7 @@ static int commit(struct recovery *r, struct err *err)
     report_members(r);
     report_clients(r);
     if ((!in->options.dry_run && replacement_stop_member(in, err) != 0) ||
-        (in->container != NULL && container_setup_check(in, err) != 0)) {
+        (in->container != NULL && container_setup_check(in, &r->old, err) != 0)) {
         return err->code;
     }
     if (in->options.dry_run) {
@@ -339,7 +340,10 @@ int setup_recover(struct installation *in, struct err *err)
     int rc;
 
     r->in = in;
-    rc = prepare(r, err);
+    rc = in->container != NULL ? container_setup_settle(in, err) : 0;
+    if (rc == 0) {
+        rc = prepare(r, err);
+    }
     if (rc == 0) {
         rc = stage(r, err);
     }

@@ -43,6 +43,7 @@ static void on_restored(void *owner, const struct restore_outcome *outcome)
     }
     r->is_staged = true;
     r->old.id = outcome->about.cluster;
+    r->in->record.predecessor = (int64_t)outcome->about.cluster;
     r->summary = installation_printf(
         r->in, "%s %s. Any later writes are lost.\n%s", subject,
         recovery_moment(r, r->state.revision, at_ms), plan->notes ? plan->notes : "");

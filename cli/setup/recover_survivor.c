@@ -423,5 +423,6 @@ int recover_survivor(struct recovery *r, struct err *err)
         return err->code;
     }
     r->is_staged = true;
+    in->record.predecessor = (int64_t)s->cluster_id;
     return summarize(s, revision, err);
 }

@@ -149,7 +149,7 @@ static int act(struct installation *in, const struct token *token, struct err *e
         return setup_join(in, token, err);
     }
     if (in->action != ACTION_REPLACE) {
-        if (in->container != NULL && container_setup_check(in, err) != 0) {
+        if (in->container != NULL && container_setup_check(in, NULL, err) != 0) {
             return err->code;
         }
         return setup_init(in, err);

@@ -32,6 +32,7 @@
 #define RUNNING_MS    10000 /* likewise, while kvd runs */
 #define HOLD_MS       5000  /* before the first start, for silent containers */
 #define WARY_MS       60000 /* after that, they are still asked every WAITING_MS */
+#define WARN_MS       60000 /* between warnings of a second cluster */
 #define RESTART_MS    2000
 #define JOIN_PAUSE_MS 60000 /* at most; each attempt stores an invitation for a day */
 #define KILL_MS       60000 /* after SIGTERM */
@@ -42,7 +43,8 @@ struct supervisor {
     struct status_server status;
     struct err reason; /* why kvd is not running */
     bool cannot_listen;
-    pid_t child; /* 0: none */
+    int64_t warn_ms; /* when a second cluster is logged again */
+    pid_t child;     /* 0: none */
     bool child_is_kvd;
     int64_t kill_ms; /* 0: the child was not asked to stop */
     int64_t join_pause_ms;
@@ -233,11 +235,13 @@ static void *run_round(void *argument)
 }
 
 /* A new container's network can be seconds late. Meanwhile, members that a recovery has
- * dropped must not resume their cluster before they can ask the recovered member. */
+ * dropped must not resume their cluster before they can ask the recovered member, which
+ * therefore does not wait. */
 static bool holds_back(struct supervisor *s)
 {
     const struct supervise_round *round = &s->round;
-    bool is_unsure = round->duty == DUTY_RUN && round->has_silent && !round->has_quorum;
+    bool is_unsure = round->duty == DUTY_RUN && round->has_silent && !round->has_quorum &&
+                     !round->is_alone;
 
     if (s->hold_ms == 0) {
         s->hold_ms = clock_after(HOLD_MS);
@@ -271,6 +275,11 @@ static void end_round(struct supervisor *s)
         err_set(&s->round.reason, ERR_BUSY,
                 "the member starts in a few seconds; a container that does not respond "
                 "may know that it was removed");
+    } else if (s->round.yields && s->child == 0) {
+        duty = WAIT_FOR_ONE_CLUSTER;
+    } else if (s->round.has_rival && clock_ms() >= s->warn_ms) {
+        s->warn_ms = clock_after(WARN_MS);
+        log_error("second-cluster", s->round.reason.text);
     }
     if (duty != DUTY_RUN) {
         set_reason(s, &s->round.reason);

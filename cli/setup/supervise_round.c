@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +55,27 @@ static void retire(const struct container *c, const struct cert *key, const char
     (void)container_volume_retire(c, key, &err);
     log_warn("member-former", "the cluster has removed this member's key",
              LOG_TEXT("from", by), LOG_TEXT("error", err.text));
+}
+
+static void note_rival(const struct container_volume *volume, const struct census *census,
+                       struct supervise_round *out)
+{
+    const struct sighting *rival =
+        container_plan_rival(census->others, census->n, volume->cluster_id);
+
+    out->has_rival = out->duty == DUTY_RUN && rival != NULL;
+    out->yields =
+        out->has_rival && container_plan_yields(census->others, census->n,
+                                                volume->cluster_id, volume->predecessor);
+    if (out->has_rival) {
+        err_set(&out->reason, ERR_REFUSED,
+                "this member is in cluster %016" PRIx64
+                ", but %s serves cluster %016" PRIx64
+                ". To keep this member's cluster, stop the containers of the other. To "
+                "keep the other, "
+                "run kvd join --force in this container, which sets its data aside",
+                volume->cluster_id, rival->address, rival->cluster_id);
+    }
 }
 
 static void prepare_duty(const struct container *c, const struct container_volume *volume,
@@ -110,6 +132,8 @@ void supervise_round_run(const struct container *c, struct supervise_round *out)
         out->duty = container_plan_duty(volume.state, census->outlook);
         prepare_duty(c, &volume, census, out);
     }
+    note_rival(&volume, census, out);
+    out->is_alone = volume.is_alone;
     container_volume_close(&volume);
     free(census);
 }

@@ -11,8 +11,11 @@ struct supervise_round {
     enum container_duty duty; /* DUTY_JOIN only with a token */
     bool has_silent;          /* another container has not answered */
     bool has_quorum;          /* another has a leader */
+    bool has_rival;           /* with DUTY_RUN: that leader is another cluster's */
+    bool yields;   /* to that cluster: kvd may keep running, but must not start */
+    bool is_alone; /* see container_volume.h */
     struct token token;
-    struct err reason; /* for any duty but DUTY_RUN: a sentence for the operator */
+    struct err reason; /* for the operator; with DUTY_RUN, only if has_rival */
 };
 
 /* Creates a missing join secret, if it can. Each round does that too. */

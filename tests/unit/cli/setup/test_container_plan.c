@@ -48,11 +48,11 @@ Test(container_plan, each_cell_of_the_consent)
     static const enum setup_goal goals[] = {GOAL_CREATE, GOAL_RESTORE, GOAL_SURVIVOR};
     static const char *const expected[N_CONTAINER_STATES] = {
         [CONTAINER_EMPTY] = "yyy",       [CONTAINER_BACKUPS] = "fyy",
-        [CONTAINER_JOINING] = "nyy",     [CONTAINER_MEMBER] = "nfy",
+        [CONTAINER_JOINING] = "nyy",     [CONTAINER_MEMBER] = "nff",
         [CONTAINER_FORMER] = "nyy",      [CONTAINER_SETUP] = "nnn",
         [CONTAINER_INTERRUPTED] = "nff", [CONTAINER_UNUSABLE] = "nyy",
-        [CONTAINER_RUNNING] = "nfy",     [CONTAINER_QUORUM] = "nnn",
-        [CONTAINER_UNVERIFIED] = "nfy",  [CONTAINER_SILENT] = "fyy",
+        [CONTAINER_RUNNING] = "nff",     [CONTAINER_QUORUM] = "nnn",
+        [CONTAINER_UNVERIFIED] = "nff",  [CONTAINER_SILENT] = "fyy",
     };
 
     for (enum container_state state = 0; state < N_CONTAINER_STATES; state++) {
@@ -66,6 +66,39 @@ Test(container_plan, each_cell_of_the_consent)
                          i == 0 ? 'n' : expected[state][i], "state %d", state);
         }
     }
+}
+
+Test(container_plan, a_comparison_counts_only_for_a_survivor_beside_a_member)
+{
+    for (enum container_state state = 0; state < N_CONTAINER_STATES; state++) {
+        const struct sighting other = {.state = state};
+        const struct sighting compared = {.state = state, .is_compared = true};
+        bool is_member = state == CONTAINER_MEMBER || state == CONTAINER_RUNNING ||
+                         state == CONTAINER_UNVERIFIED;
+
+        cr_expect_eq(container_plan_consent(GOAL_SURVIVOR, &compared),
+                     is_member ? CONSENT_YES
+                               : container_plan_consent(GOAL_SURVIVOR, &other));
+        cr_expect_eq(container_plan_consent(GOAL_RESTORE, &compared),
+                     container_plan_consent(GOAL_RESTORE, &other));
+    }
+}
+
+Test(container_plan, a_member_yields_to_an_unrelated_quorum_unless_its_own_cluster_runs)
+{
+    const struct sighting others[] = {{.state = CONTAINER_SILENT},
+                                      {.state = CONTAINER_QUORUM, .cluster_id = 1},
+                                      {.state = CONTAINER_RUNNING, .cluster_id = 2}};
+
+    cr_expect(container_plan_yields(others, 3, 3, 0));
+    cr_expect(container_plan_yields(others, 3, 3, 2));
+    cr_expect_not(container_plan_yields(others, 3, 3, 1), "its predecessor");
+    cr_expect_not(container_plan_yields(others, 3, 1, 0), "its own quorum");
+    cr_expect_not(container_plan_yields(others, 3, 2, 0), "its own cluster runs");
+    cr_expect_not(container_plan_yields(others, 3, 0, 0), "it has no data yet");
+    cr_expect_not(container_plan_yields(others + 2, 1, 3, 0), "no quorum");
+    cr_expect_eq(container_plan_rival(others, 3, 2), &others[1]);
+    cr_expect_null(container_plan_rival(others, 3, 1));
 }
 
 /* Each state, and each running one also in a second cluster and with a removal. */

@@ -20,6 +20,7 @@ static const struct setup_record sample = {.goal = GOAL_SURVIVOR,
                                            .lifetime_s = 3,
                                            .context = 4,
                                            .expires_ms = 5,
+                                           .predecessor = INT64_MIN + 6,
                                            .done = true};
 
 static struct arena arena = {.max = 1 << 20};
