@@ -13,7 +13,8 @@
 
 #define BODY_OVERHEAD 4096 /* for names and white space; base64 adds a third */
 #define HTTP_INTERNAL 500
-#define PART_BYTES    MIB /* of a message that is too large for one piece anyway */
+#define PART_BYTES    MIB /* of JSON at a time; the rest waits in the call's queue */
+#define RESULT_END    "}\n"
 
 struct gateway {
     struct wire *wire;
@@ -27,6 +28,7 @@ struct gateway {
     struct json_writer *writer; /* for the current message, or NULL */
     size_t size;                /* bytes of that message not yet converted */
     size_t piece_max;           /* bytes of JSON from that message at a time */
+    size_t more;                /* bytes of JSON that the current piece still lacks */
     bool in_message;            /* part of it was returned */
     bool streaming;             /* part of the response was returned */
 };
@@ -156,6 +158,7 @@ static void end_message(struct gateway *g)
 {
     json_writer_free(g->writer);
     g->writer = NULL;
+    g->more = 0;
     g->in_message = false;
 }
 
@@ -195,11 +198,26 @@ static enum gateway_step reply_error(struct gateway *g, int code, const char *te
     return g->streaming ? GATEWAY_PIECE : GATEWAY_ANSWER;
 }
 
-/* Converts what is queued of the current message. A message that is queued whole becomes
- * one piece: some clients of streams parse each HTTP chunk as a message. */
+/* Extends the current piece to the end of the message, which must be queued. */
+static int measure_rest(struct gateway *g)
+{
+    size_t n;
+    struct piece *runs = wire_unread_runs(g->call, &n);
+    int rc = json_writer_measure(g->writer, runs, n, &g->more);
+
+    free(runs);
+    g->more += strlen(RESULT_END);
+    return rc;
+}
+
+/* Converts the next part of the current message. A stream's message that is queued whole
+ * becomes one piece, even if that takes several steps: some clients parse each HTTP chunk
+ * as a message. */
 static int convert(struct gateway *g, struct buf *json)
 {
     bool in_result = g->path->kind != GATEWAY_UNARY;
+    bool is_one_piece = in_result && !g->in_message && g->size <= LIMIT_JSON_PIECE &&
+                        wire_queued(g->call) >= g->size;
     size_t n_converted;
     int rc;
 
@@ -217,8 +235,13 @@ static int convert(struct gateway *g, struct buf *json)
         wire_drop(g->call, n_converted);
     } while (rc == 0 && n_converted > 0 && g->size > 0);
     if (json_writer_done(g->writer)) {
-        buf_printf(json, in_result ? "}\n" : "");
+        buf_printf(json, in_result ? RESULT_END : "");
         end_message(g);
+    } else if (rc == 0 && is_one_piece) {
+        rc = measure_rest(g);
+    } else if (g->more > 0) {
+        CHECK(buf_len(json) < g->more);
+        g->more -= buf_len(json);
     }
     return rc;
 }
@@ -249,7 +272,9 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
     ended = wire_outcome(g->call, &code, &text);
     if (g->writer == NULL && wire_next(g->call, &g->size)) {
         g->writer = json_writer_new(gateway_method(g->path)->output, g->size);
-        g->piece_max = g->size > LIMIT_JSON_PIECE ? PART_BYTES : LIMIT_JSON_PIECE;
+        /* A unary reply that is queued whole is sent with its length. */
+        g->piece_max = is_provisional(g) && g->size <= LIMIT_JSON_PIECE ? LIMIT_JSON_PIECE
+                                                                        : PART_BYTES;
     }
     if (g->writer != NULL && ended && code != GRPC_OK && wire_queued(g->call) < g->size) {
         if (!g->in_message) {
@@ -265,6 +290,7 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
         }
         if (g->streaming || g->writer != NULL || g->path->kind != GATEWAY_UNARY) {
             g->streaming = true;
+            out->more = g->more;
             return buf_len(&out->json) > 0 ? GATEWAY_PIECE : GATEWAY_WAITS;
         }
     }

@@ -41,6 +41,7 @@ enum gateway_step {
 struct gateway_reply {
     int status;
     struct buf json; /* the caller closes it, after every step */
+    size_t more;     /* bytes of this piece that the next steps return */
 };
 
 enum gateway_step gateway_next(struct gateway *gateway, struct gateway_reply *out);

@@ -351,6 +351,28 @@ int json_writer_feed(struct json_writer *w, struct slice *bytes, struct buf *out
     return step == STEP_MALFORMED ? ERR_INVALID : 0;
 }
 
+int json_writer_measure(const struct json_writer *w, const struct piece *runs, size_t n,
+                        size_t *len)
+{
+    struct json_writer copy = *w;
+    struct buf out = BUF_INIT(JSON_WRITER_SLACK);
+    struct slice bytes = slice_str("");
+    enum step step = STEP_DONE;
+
+    copy.out = &out;
+    *len = 0;
+    for (size_t i = 0; step == STEP_DONE && copy.depth > 0;) {
+        if (bytes.len == 0 && i < n) {
+            bytes = runs[i++].bytes;
+        }
+        step = convert(&copy, &bytes);
+        *len += buf_len(&out);
+        buf_clear(&out);
+    }
+    buf_close(&out);
+    return step == STEP_DONE ? 0 : ERR_INVALID;
+}
+
 bool json_writer_done(const struct json_writer *w)
 {
     return w->depth == 0;

@@ -8,6 +8,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "base/buf.h"
+#include "base/shared.h"
 
 #define JSON_WRITER_SLACK                                                                \
     (1024 * 1024) /* output can pass its maximum by less than this */
@@ -22,6 +23,11 @@ void json_writer_free(struct json_writer *writer);
  * out holds max bytes. Returns ERR_INVALID if they are malformed. */
 int json_writer_feed(struct json_writer *writer, struct slice *bytes, struct buf *out,
                      size_t max);
+
+/* Finds the length of the JSON that remains, without advancing the writer. Returns
+ * ERR_INVALID if the n runs are malformed or end before the message does. */
+int json_writer_measure(const struct json_writer *writer, const struct piece *runs,
+                        size_t n, size_t *len);
 
 /* The object is complete. */
 bool json_writer_done(const struct json_writer *writer);

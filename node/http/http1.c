@@ -56,6 +56,7 @@ struct http1 {
     uint64_t now_ms;
     bool calling;   /* the call is open */
     bool streaming; /* a part of its answer is out */
+    bool in_chunk;  /* the next piece continues a chunk */
 
     bool finishing; /* no input any more */
     bool closing;   /* the last answer is in output */
@@ -199,7 +200,8 @@ static bool has_chunks(const struct http1 *http1)
     return !is_version_1_0(http1);
 }
 
-static void put_piece(struct http1 *http1, struct slice json)
+/* more: the bytes of the same chunk that later calls add. */
+static void put_piece(struct http1 *http1, struct slice json, size_t more)
 {
     if (!http1->streaming) {
         http1->streaming = true;
@@ -209,11 +211,12 @@ static void put_piece(struct http1 *http1, struct slice json)
                    has_chunks(http1) ? "Transfer-Encoding: chunked\r\n" : "",
                    http1->keep_alive ? "" : "Connection: close\r\n");
     }
-    if (has_chunks(http1)) {
-        buf_printf(&http1->output, "%zx\r\n", json.len);
+    if (has_chunks(http1) && !http1->in_chunk) {
+        buf_printf(&http1->output, "%zx\r\n", json.len + more);
     }
     put_bytes(http1, json);
-    buf_printf(&http1->output, has_chunks(http1) ? "\r\n" : "");
+    http1->in_chunk = more > 0;
+    buf_printf(&http1->output, has_chunks(http1) && more == 0 ? "\r\n" : "");
 }
 
 static void end_call(struct http1 *http1, uint64_t now_ms)
@@ -243,7 +246,7 @@ static bool take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
             end_call(http1, now_ms);
             break;
         case GATEWAY_PIECE:
-            put_piece(http1, buf_slice(&reply.json));
+            put_piece(http1, buf_slice(&reply.json), reply.more);
             break;
         case GATEWAY_BROKEN: /* without the last chunk, no client takes it for whole */
             http1->closing = http1->is_cut_short = true;
@@ -286,6 +289,7 @@ static int on_message_begin(llhttp_t *parser)
     http1->header_bytes = 0;
     http1->path = NULL;
     http1->streaming = false;
+    http1->in_chunk = false;
     headers_clear(&http1->headers);
     http1->in_request = true;
     http1->in_body = false;

@@ -81,6 +81,11 @@ struct slice wire_unread(const struct wire_call *call)
     return splices_front(&call->splices, &call->out).bytes;
 }
 
+struct piece *wire_unread_runs(const struct wire_call *call, size_t *n)
+{
+    return splices_list(&call->splices, &call->out, n);
+}
+
 void wire_drop(struct wire_call *call, size_t len)
 {
     output_taken(call, len);

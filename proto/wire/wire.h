@@ -243,6 +243,10 @@ bool wire_next(struct wire_call *call, size_t *size);
 struct slice wire_unread(const struct wire_call *call);
 void wire_drop(struct wire_call *call, size_t len);
 
+/* All *n runs that wire_unread would return in turn, borrowed until the queue changes.
+ * The caller frees the array. */
+struct piece *wire_unread_runs(const struct wire_call *call, size_t *n);
+
 /* True once the call has ended; messages may still be queued. */
 bool wire_outcome(const struct wire_call *call, int *grpc_code, const char **text);
 

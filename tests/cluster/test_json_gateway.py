@@ -108,6 +108,23 @@ class JsonGateway(unittest.TestCase):
             while told < SLOW_BYTES // MIB:
                 told += len(json.loads(reply.readline())["result"].get("events", ()))
 
+    def test_a_large_watch_response_is_one_chunk(self):
+        for number in range(4):
+            self.put(MIB, "wide/%d" % number)
+        keys = {"key": b64("wide/"), "range_end": b64("wide0")}
+        with Rest(self.member) as watcher:
+            chunks = watcher.open("watch", {"create_request": dict(keys, prev_kv=True)}).fp
+
+            def read_chunk():
+                message = json.loads(chunks.read(int(chunks.readline(), 16)))
+                self.assertEqual(chunks.readline(), b"\r\n")
+                return message["result"]
+
+            self.assertTrue(read_chunk()["created"])
+            self.rest.call("kv/deleterange", keys)
+            values = [event["prev_kv"]["value"] for event in read_chunk()["events"]]
+            self.assertTrue(values == [b64(bytes(MIB))] * 4)
+
     def post(self, path, body, *headers):
         """Status and reply of a request with exactly these header lines."""
         body = json.dumps(body)

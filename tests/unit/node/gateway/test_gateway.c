@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "api/status.h"
+#include "base/mem.h"
 #include "rpc.pb-c.h"
 
 static struct gateway *gateway;
@@ -134,6 +135,56 @@ Test(gateway, a_reply_in_parts_is_converted_and_released_as_it_comes)
     expect(GATEWAY_PIECE, 200, "],\"count\":\"1\"}");
     expect(GATEWAY_END, 0, NULL);
     cr_assert_eq(n_reset, 0);
+}
+
+/* A watch response with n events in shared pieces, each with a key of 99,999 zeros. */
+static void send_events(size_t n)
+{
+    static const uint8_t head[] = {0x5a, 0xa7, 0x8d, 0x06, 0x12, 0xa3,
+                                   0x8d, 0x06, 0x0a, 0x9f, 0x8d, 0x06};
+    size_t len = sizeof(head) + 99999;
+    struct shared *event = mem_zero(sizeof(*event) + len);
+    struct piece piece = {slice_of(memcpy(event + 1, head, sizeof(head)), len), event};
+
+    event->holds = 1;
+    cr_assert(wire_message_open(call, n * len));
+    for (size_t i = 0; i < n; i++) {
+        cr_assert(wire_message_piece(call, piece));
+    }
+    shared_drop(event);
+}
+
+/* Returns the length of the next piece. */
+static size_t take_piece_in_parts(void)
+{
+    struct gateway_reply reply = {0};
+    size_t total = 0;
+
+    do {
+        size_t announced = reply.more;
+
+        cr_assert_eq(gateway_next(gateway, &reply), GATEWAY_PIECE);
+        cr_assert_lt(buf_len(&reply.json), 2 * MIB);
+        cr_assert(total == 0 || buf_len(&reply.json) + reply.more == announced);
+        cr_assert_geq(memory.unsent.held, reply.more / 2, "the rest is still charged");
+        total += buf_len(&reply.json);
+        buf_close(&reply.json);
+    } while (reply.more > 0);
+    return total;
+}
+
+Test(gateway, a_large_message_of_a_stream_is_one_piece_that_is_converted_in_parts)
+{
+    size_t event = strlen("{\"kv\":{\"key\":\"\"}},") + 99999 / 3 * 4;
+    size_t around = strlen("{\"result\":{\"events\":[]}}\n") - strlen(",");
+
+    ask("/v3/watch", "{\"create_request\":{}}");
+    for (size_t n = 1; n < 35; n++) {
+        send_events(n);
+        wire_send(call, slice_of(header, 2));
+        cr_assert_eq(take_piece_in_parts(), around + n * event);
+        expect(GATEWAY_PIECE, 200, "{\"result\":{\"header\":{}}}\n");
+    }
 }
 
 Test(gateway, a_malformed_reply_is_an_internal_error)
