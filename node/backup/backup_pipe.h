@@ -10,7 +10,7 @@
 #include "base/err.h"
 
 /* The cause of an error that reports a failed command; see BACKUP_CAUSE_GAP. */
-#define BACKUP_CAUSE_PIPE (1 << 29)
+#define BACKUP_CAUSE_PIPE (1 << 28)
 
 struct backup_pipe {
     pid_t pid; /* 0: none */
