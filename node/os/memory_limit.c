@@ -12,6 +12,7 @@
 
 #define THREAD_STACK_BYTES (2 * MIB)
 #define TIGHT_BYTES        (4 * GIB) /* above it, the reservations do not matter */
+#define SMALL_BYTES        (512 * MIB) /* below it, free pages in the threads' heaps matter */
 
 static uint64_t bytes_of(struct rlimit limit)
 {
@@ -34,13 +35,14 @@ uint64_t memory_limit_prepare(void)
 {
     struct rlimit space = {RLIM_INFINITY, RLIM_INFINITY};
     struct rlimit data = space;
+    uint64_t cgroup = cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
     uint64_t bytes;
 
     getrlimit(RLIMIT_AS, &space);
     getrlimit(RLIMIT_DATA, &data);
     bytes = u64_min(bytes_of(space), bytes_of(data));
-    if (bytes <= TIGHT_BYTES) {
+    if (bytes <= TIGHT_BYTES || cgroup < SMALL_BYTES) {
         reserve_less();
     }
-    return u64_min(bytes, cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup"));
+    return u64_min(bytes, cgroup);
 }
