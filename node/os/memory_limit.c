@@ -12,7 +12,7 @@
 
 #define THREAD_STACK_BYTES (2 * MIB)
 #define TIGHT_BYTES        (4 * GIB) /* above it, the reservations do not matter */
-#define SMALL_BYTES        (512 * MIB) /* below it, free pages in the threads' heaps matter */
+#define SMALL_BYTES        (512 * MIB) /* below it, so do free pages in the heaps */
 
 static uint64_t bytes_of(struct rlimit limit)
 {
