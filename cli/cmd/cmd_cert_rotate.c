@@ -272,11 +272,10 @@ static int start(struct rotation *r, struct err *err)
 
 /* ---- finishing ---- */
 
-/* Users cannot get the new CA before the members have it, so they first need a chance. */
 static bool may_skip(const struct rotation *r, const Kvd__V1__ListedKey *const *keys,
                      size_t n)
 {
-    return r->options->force && (phase_of(r) != USERS || r->first_phase == USERS) &&
+    return r->options->force && phase_of(r) == r->first_phase &&
            named_keys_allow(r->list->authority->next_ca_id, keys, n);
 }
 
@@ -469,7 +468,7 @@ static const struct option_spec specs[] = {
     {"finish", 0, OPTION_FLAG, FIELD(finish), NULL,
      "switch the members to the new CA, and stop trusting the old one"},
     {"force", 0, OPTION_FLAG, FIELD(force), NULL,
-     "with --finish: skip the clients and members that hold up the rotation"},
+     "with --finish: skip the clients or members that hold up the current step"},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME",
      "how long to wait for the members in each step (default: 20s)"},
 };
@@ -486,10 +485,10 @@ const struct command command_cert_rotate_ca = {
         "the clients that would lose access, and the members that lag. A connected\n"
         "program that uses kvd's own client libraries causes only a warning, because\n"
         "they reload renewed files. Both steps can be repeated.\n\n"
-        "--force skips those that hold up the rotation, but no users who had no\n"
-        "chance to get the new CA. After a refusal, it skips only the keys that kvctl\n"
-        "named. A skipped key stays listed, but needs kvctl login again. A skipped\n"
-        "member needs kvctl invite --replace.\n\n"
+        "--force skips those that hold up the current step, and stops again at a\n"
+        "later one. After a refusal, it skips only the keys that kvctl named. A\n"
+        "skipped key stays listed, but needs kvctl login again. A skipped member\n"
+        "needs kvctl invite --replace.\n\n"
         "Examples:\n"
         "  kvctl cert rotate-ca\n"
         "  kvctl cert rotate-ca --finish\n",

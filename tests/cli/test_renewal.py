@@ -313,13 +313,6 @@ class Renewal(unittest.TestCase):
         self.assertIn("is complete", admin.kvctl(*finish[:-1], *WAIT).stdout)
         self.assertIn("m3", [key.get("member") for key in listed(admin).values()])
 
-        # Without a refusal, one command skips both users and members.
-        admin.kvctl("cert", "rotate-ca", *WAIT)
-        late.kill()
-        cluster.wait_writable(admin)
-        self.assertRegex(admin.kvctl(*finish, "--wait", "2s", check=False).stderr,
-                         "(?s)Skipping these keys.*invite --replace:.*member m3")
-
     def test_a_renewal_can_be_killed_at_each_step(self) -> None:
         cluster = self.start()
         user = cluster.login("app")
