@@ -50,7 +50,9 @@ class Renewal(unittest.TestCase):
         expired = shorten(user, member)
         with user.connect(member.endpoint, 30) as program:
             program.members()
-        self.assertRegex(member.log_text(), "expired-client-connected.*" + key[:16])
+        eventually("the member logs the expired key", lambda: any(
+            "expired-client-connected" in line and key[:16] in line
+            for line in member.log_text().splitlines()))
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             for result in pool.map(lambda _: user.kvctl("member", "list"), range(4)):
                 self.assertEqual((result.stdout, result.stderr), (expected, ""))
