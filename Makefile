@@ -112,6 +112,7 @@ LIBS_chaos   := $(LIBS_CHAOS)
 
 UNIT_SRC   := $(wildcard tests/unit/*/test_*.c tests/unit/*/*/test_*.c)
 CANARY_SRC := $(wildcard tests/canary/*.c)
+UNIT_SUPPORT := $(wildcard tests/unit/*.c)
 
 # A fuzz target links as a unit test of node does, with a simulated member where it needs
 # one, or with what it needs of kvctl.
@@ -222,7 +223,7 @@ $(B)/$(1)/sim: $(B)/$(1)/tests/sim/main.o $(call libs,$(1),$(LIBS_SIM))
 	$$(link)
 
 $(foreach l,base api wire raftlog kv node lib cli sim checkers chaos,
-$(B)/$(1)/tests/unit/$(l)/%: $(B)/$(1)/tests/unit/$(l)/%.o $(B)/$(1)/tests/unit/no_certificates.o \
+$(B)/$(1)/tests/unit/$(l)/%: $(B)/$(1)/tests/unit/$(l)/%.o $(call obj,$(1),$(UNIT_SUPPORT)) \
     $(call libs,$(1),$(LIBS_$(l)))
 	$$(link)
 )
@@ -250,7 +251,7 @@ $(B)/$(1)/chaos/workload $(B)/$(1)/chaos/verify: $(B)/$(1)/chaos/%: $(B)/$(1)/te
 	@mkdir -p $$(@D)
 	$$(link)
 
-$(B)/$(1)/tests/canary/%: $(B)/$(1)/tests/canary/%.o
+$(B)/$(1)/tests/canary/%: $(B)/$(1)/tests/canary/%.o $(call obj,$(1),$(UNIT_SUPPORT)) | $(LLHTTP)
 	$$(link)
 
 $(B)/$(1)/%: link = @$(if $(Q),echo "  LINK  $$@";) $$(CC) $(2) $(LINKING) $$(CFLAGS) $$(LDFLAGS) -o $$@ $$^ $$(LINK_FIRST) $(THIRD)

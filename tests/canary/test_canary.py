@@ -18,6 +18,7 @@ import judge  # noqa: E402
 # program, what its output must match to be red for the right reason (None: stays green)
 CANARIES = (
     ("clean", None),
+    ("forked", None),
     ("address", "ERROR: AddressSanitizer: heap-use-after-free"),
     ("assertion", r"(?s)\(two\) == \(3\) is false.*assertion.c:9\b.*two is 2(?!.*not reached)"),
     ("undefined", r"tests/canary/undefined.c:\d"),
