@@ -111,9 +111,9 @@ const struct sighting *container_plan_rival(const struct sighting *others, size_
 }
 
 bool container_plan_yields(const struct sighting *others, size_t n, uint64_t own,
-                           uint64_t predecessor)
+                           uint64_t predecessor, bool has_yielded)
 {
-    bool yields = false;
+    bool yields = has_yielded;
 
     for (size_t i = 0; i < n; i++) {
         if (others[i].cluster_id == own) {

@@ -91,9 +91,10 @@ const struct sighting *container_plan_rival(const struct sighting *others, size_
 
 /* Whether a stopped member of the cluster `own` must stay stopped, because it would start
  * a second cluster. It starts beside its predecessor, whose members must learn from it
- * that they were dropped, and also if its own cluster is running anyway. */
+ * that they were dropped, and also if its own cluster is running anyway. One that has
+ * yielded keeps doing so, because the other cluster may only be restarting. */
 bool container_plan_yields(const struct sighting *others, size_t n, uint64_t own,
-                           uint64_t predecessor);
+                           uint64_t predecessor, bool has_yielded);
 
 enum container_consent { CONSENT_INVALID, CONSENT_YES, CONSENT_FORCE, CONSENT_NO };
 

@@ -1,6 +1,8 @@
 #include "cli/setup/container_volume.h"
 
 #include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,6 +22,20 @@
 static void name_mark(const struct cert *key, char name[MARK_SIZE])
 {
     hex_encode(cert_key_id(key), KEY_ID_SIZE, stpcpy(name, MARK));
+}
+
+char *container_volume_yield_file(const struct container *c, uint64_t cluster_id)
+{
+    return mem_printf("%s/trust/yielded-%016" PRIx64, c->dir, cluster_id);
+}
+
+static bool has_yield_file(const struct container *c, uint64_t cluster_id)
+{
+    char *path = container_volume_yield_file(c, cluster_id);
+    bool exists = access(path, F_OK) == 0;
+
+    free(path);
+    return exists;
 }
 
 static bool has_data(const char *dir)
@@ -106,6 +122,7 @@ static enum container_state classify_member(struct installation *in,
 
     (void)member_dir_identity(in->data_dir, &out->cluster_id, &(uint64_t){0},
                               &(struct err){0});
+    out->has_yielded = has_yield_file(c, out->cluster_id);
     out->predecessor = (uint64_t)in->here.record.predecessor;
     out->is_alone = plan_recovers(in->here.record.goal) && in->here.trust != NULL &&
                     in->here.trust->peers->n_members == 1;
@@ -194,5 +211,22 @@ int container_volume_retire(const struct container *c, const struct cert *key,
     name_mark(key, mark);
     rc = trust_dir_put(trust_dir, mark, slice_str(""), err);
     free(trust_dir);
+    return rc;
+}
+
+int container_volume_set_yielded(const struct container *c, uint64_t cluster_id,
+                                 bool has_yielded, struct err *err)
+{
+    char *path = container_volume_yield_file(c, cluster_id);
+    char *name = strrchr(path, '/');
+    int rc = 0;
+
+    if (has_yielded) {
+        *name = '\0';
+        rc = trust_dir_put(path, name + 1, slice_str(""), err);
+    } else if (unlink(path) != 0) {
+        rc = err_set(err, ERR_IO, "cannot delete %s: %s", path, strerror(errno));
+    }
+    free(path);
     return rc;
 }

@@ -11,6 +11,7 @@ struct container_volume {
     uint64_t cluster_id;        /* of a member's data, or 0 */
     uint64_t predecessor; /* the cluster that this member was recovered from, or 0 */
     bool is_alone;        /* a recovered member that no other has joined */
+    bool has_yielded;     /* see container_volume_set_yielded */
     struct cert *key;     /* a member's, or NULL */
     struct err why;       /* of an interrupted or unusable one, with the remedy */
 };
@@ -22,5 +23,12 @@ void container_volume_close(struct container_volume *volume);
 /* Makes the member with this key a former one. The mark has no effect on a successor. */
 int container_volume_retire(const struct container *c, const struct cert *key,
                             struct err *err);
+
+/* Records whether the member of this cluster waits because of another cluster. */
+int container_volume_set_yielded(const struct container *c, uint64_t cluster_id,
+                                 bool has_yielded, struct err *err);
+
+/* The file of that record, which an operator may delete. The caller frees the path. */
+char *container_volume_yield_file(const struct container *c, uint64_t cluster_id);
 
 #endif

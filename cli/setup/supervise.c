@@ -275,8 +275,6 @@ static void end_round(struct supervisor *s)
         err_set(&s->round.reason, ERR_BUSY,
                 "the member starts in a few seconds; a container that does not respond "
                 "may know that it was removed");
-    } else if (s->round.yields && s->child == 0) {
-        duty = WAIT_FOR_ONE_CLUSTER;
     } else if (s->round.has_rival && clock_ms() >= s->warn_ms) {
         s->warn_ms = clock_after(WARN_MS);
         log_error("second-cluster", s->round.reason.text);
@@ -303,6 +301,7 @@ static void advance(struct supervisor *s)
         end_round(s);
     } else if (!s->has_round && clock_ms() >= s->round_ms) {
         atomic_store(&s->round_is_done, false);
+        s->round.is_stopped = s->child == 0;
         s->has_round = thread_start(&s->thread, run_round, s) == 0;
         s->round_ms = s->has_round ? INT64_MAX : clock_after(WAITING_MS);
     }

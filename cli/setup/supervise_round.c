@@ -57,24 +57,42 @@ static void retire(const struct container *c, const struct cert *key, const char
              LOG_TEXT("from", by), LOG_TEXT("error", err.text));
 }
 
-static void note_rival(const struct container_volume *volume, const struct census *census,
-                       struct supervise_round *out)
+static void explain_rival(const struct container *c, uint64_t own,
+                          const struct sighting *rival, struct supervise_round *out)
 {
-    const struct sighting *rival =
-        container_plan_rival(census->others, census->n, volume->cluster_id);
+    char *other = rival != NULL ? mem_printf("%s serves cluster %016" PRIx64,
+                                             rival->address, rival->cluster_id)
+                                : mem_strdup("another container has served another one");
+    char *file = container_volume_yield_file(c, own);
+    bool waits = out->duty != DUTY_RUN;
 
-    out->has_rival = out->duty == DUTY_RUN && rival != NULL;
-    out->yields =
-        out->has_rival && container_plan_yields(census->others, census->n,
-                                                volume->cluster_id, volume->predecessor);
-    if (out->has_rival) {
-        err_set(&out->reason, ERR_REFUSED,
-                "this member is in cluster %016" PRIx64
-                ", but %s serves cluster %016" PRIx64
-                ". To keep this member's cluster, stop the containers of the other. To "
-                "keep the other, "
-                "run kvd join --force in this container, which sets its data aside",
-                volume->cluster_id, rival->address, rival->cluster_id);
+    err_set(&out->reason, ERR_REFUSED,
+            "this member is in cluster %016" PRIx64 ", but %s. To keep this member's "
+            "cluster, stop the containers of the other%s%s. To keep the other, run kvd "
+            "join --force in this container, which sets its data aside",
+            own, other, waits ? ", and delete " : "", waits ? file : "");
+    free(file);
+    free(other);
+}
+
+/* A member that is running keeps running. If the volume cannot record that a stopped one
+ * yields, it does so only while the other cluster responds. */
+static void check_rivals(const struct container *c, const struct container_volume *volume,
+                         const struct census *census, struct supervise_round *out)
+{
+    uint64_t own = volume->cluster_id;
+    const struct sighting *rival = container_plan_rival(census->others, census->n, own);
+    bool yields = out->is_stopped &&
+                  container_plan_yields(census->others, census->n, own,
+                                        volume->predecessor, volume->has_yielded);
+
+    if (yields != volume->has_yielded) {
+        (void)container_volume_set_yielded(c, own, yields, &(struct err){0});
+    }
+    out->duty = yields ? WAIT_FOR_ONE_CLUSTER : DUTY_RUN;
+    out->has_rival = !yields && rival != NULL;
+    if (yields || rival != NULL) {
+        explain_rival(c, own, rival, out);
     }
 }
 
@@ -132,7 +150,10 @@ void supervise_round_run(const struct container *c, struct supervise_round *out)
         out->duty = container_plan_duty(volume.state, census->outlook);
         prepare_duty(c, &volume, census, out);
     }
-    note_rival(&volume, census, out);
+    out->has_rival = false;
+    if (out->duty == DUTY_RUN) {
+        check_rivals(c, &volume, census, out);
+    }
     out->is_alone = volume.is_alone;
     container_volume_close(&volume);
     free(census);

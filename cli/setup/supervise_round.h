@@ -8,12 +8,12 @@
 #include "cli/trust/token.h"
 
 struct supervise_round {
+    bool is_stopped;          /* set by the caller: kvd is not running */
     enum container_duty duty; /* DUTY_JOIN only with a token */
     bool has_silent;          /* another container has not answered */
     bool has_quorum;          /* another has a leader */
     bool has_rival;           /* with DUTY_RUN: that leader is another cluster's */
-    bool yields;   /* to that cluster: kvd may keep running, but must not start */
-    bool is_alone; /* see container_volume.h */
+    bool is_alone;            /* see container_volume.h */
     struct token token;
     struct err reason; /* for the operator; with DUTY_RUN, only if has_rival */
 };

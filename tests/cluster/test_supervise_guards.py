@@ -2,6 +2,7 @@
 """What keeps containers from losing a stopped member's writes, or from serving two clusters."""
 
 import os
+import re
 import unittest
 
 import report
@@ -64,6 +65,19 @@ class Guards(unittest.TestCase):
         second.variables = {}
         second.start()
         until("it waits", lambda: second.waits_for(first.endpoint + " serves cluster"))
+
+        first.stop()
+        second.stop()
+        second.start()
+        until("it still waits", lambda: second.waits_for("has served another"))
+        os.remove(re.search(r"delete (\S+)\. ", second.page("/readyz")[1])[1])
+        until("the remedy starts it", second.is_ready)
+
+        second.stop()
+        first.start()
+        until("the other cluster is back", first.is_ready)
+        second.start()
+        until("it waits again", lambda: second.waits_for(first.endpoint + " serves cluster"))
         second.kvd("join", "--force")
         self.assertIn(second.name, first.kvctl("member", "list").stdout)
 

@@ -90,13 +90,16 @@ Test(container_plan, a_member_yields_to_an_unrelated_quorum_unless_its_own_clust
                                       {.state = CONTAINER_QUORUM, .cluster_id = 1},
                                       {.state = CONTAINER_RUNNING, .cluster_id = 2}};
 
-    cr_expect(container_plan_yields(others, 3, 3, 0));
-    cr_expect(container_plan_yields(others, 3, 3, 2));
-    cr_expect_not(container_plan_yields(others, 3, 3, 1), "its predecessor");
-    cr_expect_not(container_plan_yields(others, 3, 1, 0), "its own quorum");
-    cr_expect_not(container_plan_yields(others, 3, 2, 0), "its own cluster runs");
-    cr_expect_not(container_plan_yields(others, 3, 0, 0), "it has no data yet");
-    cr_expect_not(container_plan_yields(others + 2, 1, 3, 0), "no quorum");
+    cr_expect(container_plan_yields(others, 3, 3, 0, false));
+    cr_expect(container_plan_yields(others, 3, 3, 2, false));
+    cr_expect_not(container_plan_yields(others, 3, 3, 1, false), "its predecessor");
+    cr_expect_not(container_plan_yields(others, 3, 1, 0, false), "its own quorum");
+    cr_expect_not(container_plan_yields(others, 3, 2, 0, false), "its own cluster runs");
+    cr_expect_not(container_plan_yields(others, 3, 0, 0, false), "it has no data yet");
+    cr_expect_not(container_plan_yields(others + 2, 1, 3, 0, false), "no quorum");
+    cr_expect(container_plan_yields(others, 1, 3, 0, true), "the other one restarts");
+    cr_expect_not(container_plan_yields(others, 3, 2, 0, true),
+                  "its own cluster is back");
     cr_expect_eq(container_plan_rival(others, 3, 2), &others[1]);
     cr_expect_null(container_plan_rival(others, 3, 1));
 }
