@@ -91,7 +91,7 @@ struct process {
     int n_busy;             /* steps in which an earlier process held the lock */
     bool retained_full;     /* --backup-keep was applied because the disk is full */
     bool must_retain;       /* --backup-keep is yet to be applied */
-    bool lacks_piped;       /* the newest backup predates --backup-pipe */
+    bool lacks_piped;       /* the newest backup, or its archive, is not piped */
     bool stopping;
 };
 
@@ -118,6 +118,21 @@ static int claim_for_archive(void *owner, size_t bytes, struct err *err)
     return rc;
 }
 
+/* Whether a restore from this snapshot reads a file that no --backup-pipe has filtered.
+ */
+static bool needs_plain_file(const struct backup_folder *folder,
+                             const struct backup_file *snapshot)
+{
+    for (size_t i = 0; i < folder->n_archives; i++) {
+        const struct backup_name *archive = &folder->archives[i].name;
+
+        if (!archive->piped && archive->index > snapshot->name.index) {
+            return true;
+        }
+    }
+    return !snapshot->name.piped;
+}
+
 /* Resumes the archive at the last entry that the newest snapshot leads to. */
 static void resume_archive(struct process *process, const struct backup_folder *folder)
 {
@@ -142,7 +157,7 @@ static void resume_archive(struct process *process, const struct backup_folder *
         const struct backup_file *newest = &folder->states[folder->n_states - 1];
 
         process->base_index = newest->name.index;
-        process->lacks_piped = options.pipe != NULL && !newest->name.piped;
+        process->lacks_piped = options.pipe != NULL && needs_plain_file(folder, newest);
         reach = backup_folder_reach(folder, newest);
         if (backup_record_load(&process->report.news.newest, process->disk,
                                process->folder, newest->text, &err) != 0) {

@@ -366,6 +366,19 @@ class OneMember(Case):
         self.assertTrue(events(member, "backup-unfiltered"))
         self.check_refuses("m1: .* no --backup-pipe-back", "--rev", self.lose())
 
+    def test_a_full_backup_follows_a_time_without_the_pipe(self) -> None:
+        member = self.make(keep="100", pipe="gzip")
+        self.start_once()
+        member.terminate()
+        del self.cluster.extra["--backup-pipe"]
+        self.cluster.start_and_wait()
+        self.compact()
+        member.terminate()
+        self.cluster.extra["--backup-pipe"] = "gzip"
+        self.cluster.start_and_wait()
+        eventually("a full backup follows", lambda: member.metric("kvd_backups_total"),
+                   SECONDS, 0.1)
+
     def test_skipped_revisions_and_bad_requests_are_refused(self) -> None:
         member = self.make()
         self.start_once()
