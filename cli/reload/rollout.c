@@ -407,7 +407,10 @@ static void on_checked(struct rollout *r, const struct rollout_event *event)
 
 static void on_installed(struct rollout *r, const struct rollout_event *event)
 {
-    r->ambiguous |= r->good.known && r->rules.signal != 0 && r->program == PROGRAM_RUNS;
+    /* A host's first configuration has no predecessor to return to. */
+    bool cuts_trial = r->good.known || (is_on_trial(r) && !r->now.settled);
+
+    r->ambiguous |= cuts_trial && r->rules.signal != 0 && r->program == PROGRAM_RUNS;
     if (!r->good.known && r->rules.files) {
         r->good = r->now;
     }

@@ -539,6 +539,31 @@ Test(model, a_signaled_program_does_not_fail_the_successor_of_a_bad_release)
     end_story();
 }
 
+Test(model, a_signaled_program_does_not_fail_the_successor_of_its_first_release)
+{
+    int previous;
+
+    begin_story(LAYER_RELEASES, LAYER_NONE, false);
+    pause_ms(15000);
+    stop_hosts();
+    previous = release_of(0);
+    publish(0, "latecrash");
+    wipe();
+    here()->options.signal = SIGHUP;
+    here()->startup_ms = 0; /* or the signal would end the process */
+    start_host();
+    while (!any_runs("latecrash")) {
+        pause_ms(100);
+    }
+    withdraw(0, previous);
+    for (running->host = 1; running->host < HOSTS; running->host++) {
+        start_host();
+    }
+    running->host = 0;
+    expect_layer_applied(0, "the failure of a first release condemns its successor");
+    end_story();
+}
+
 Test(model, a_host_that_rejects_all_files_does_not_halt_a_rollback)
 {
     int previous;
