@@ -371,15 +371,20 @@ static bool any_runs(const char *text)
     return false;
 }
 
+static void wait_for_trial(const char *text)
+{
+    for (int64_t until_ms = now_ms + RETRIED_MS; !any_runs(text); pause_ms(100)) {
+        verify(now_ms < until_ms, "5: no host tries a release");
+    }
+}
+
 /* With --signal, the process that has read the bad release also gets its successor. */
 static void replace_during_trial(void)
 {
     int previous = release_of(0);
 
     publish(0, "latecrash");
-    for (int64_t until_ms = now_ms + RETRIED_MS; !any_runs("latecrash"); pause_ms(100)) {
-        verify(now_ms < until_ms, "5: no host tries a release");
-    }
+    wait_for_trial("latecrash");
     if (draw(2) == 0) {
         withdraw(0, previous);
     } else {

@@ -552,9 +552,7 @@ Test(model, a_signaled_program_does_not_fail_the_successor_of_its_first_release)
     here()->options.signal = SIGHUP;
     here()->startup_ms = 0; /* or the signal would end the process */
     start_host();
-    while (!any_runs("latecrash")) {
-        pause_ms(100);
-    }
+    wait_for_trial("latecrash");
     withdraw(0, previous);
     for (running->host = 1; running->host < HOSTS; running->host++) {
         start_host();
