@@ -16,8 +16,9 @@
 #include "node/offline/member_dir.h"
 #include "node/pki/trust_dir.h"
 
-#define MARK      "removed-"
-#define MARK_SIZE (sizeof(MARK) + (size_t)2 * KEY_ID_SIZE)
+#define MARK         "removed-"
+#define MARK_SIZE    (sizeof(MARK) + (size_t)2 * KEY_ID_SIZE)
+#define YIELD_FORMAT "yielded-%016" PRIx64
 
 static void name_mark(const struct cert *key, char name[MARK_SIZE])
 {
@@ -26,16 +27,16 @@ static void name_mark(const struct cert *key, char name[MARK_SIZE])
 
 char *container_volume_yield_file(const struct container *c, uint64_t cluster_id)
 {
-    return mem_printf("%s/trust/yielded-%016" PRIx64, c->dir, cluster_id);
+    return mem_printf("%s/trust/" YIELD_FORMAT, c->dir, cluster_id);
 }
 
-static bool has_yield_file(const struct container *c, uint64_t cluster_id)
+static int put_mark(const struct container *c, const char *name, struct err *err)
 {
-    char *path = container_volume_yield_file(c, cluster_id);
-    bool exists = access(path, F_OK) == 0;
+    char *trust_dir = mem_printf("%s/trust", c->dir);
+    int rc = trust_dir_put(trust_dir, name, slice_str(""), err);
 
-    free(path);
-    return exists;
+    free(trust_dir);
+    return rc;
 }
 
 static bool has_data(const char *dir)
@@ -122,7 +123,8 @@ static enum container_state classify_member(struct installation *in,
 
     (void)member_dir_identity(in->data_dir, &out->cluster_id, &(uint64_t){0},
                               &(struct err){0});
-    out->has_yielded = has_yield_file(c, out->cluster_id);
+    out->has_yielded = installation_has(
+        in, in->trust_dir, installation_printf(in, YIELD_FORMAT, out->cluster_id));
     out->predecessor = (uint64_t)in->here.record.predecessor;
     out->is_alone = plan_recovers(in->here.record.goal) && in->here.trust != NULL &&
                     in->here.trust->peers->n_members == 1;
@@ -204,29 +206,25 @@ void container_volume_close(struct container_volume *volume)
 int container_volume_retire(const struct container *c, const struct cert *key,
                             struct err *err)
 {
-    char *trust_dir = mem_printf("%s/trust", c->dir);
     char mark[MARK_SIZE];
-    int rc;
 
     name_mark(key, mark);
-    rc = trust_dir_put(trust_dir, mark, slice_str(""), err);
-    free(trust_dir);
-    return rc;
+    return put_mark(c, mark, err);
 }
 
 int container_volume_set_yielded(const struct container *c, uint64_t cluster_id,
                                  bool has_yielded, struct err *err)
 {
+    char *name = mem_printf(YIELD_FORMAT, cluster_id);
     char *path = container_volume_yield_file(c, cluster_id);
-    char *name = strrchr(path, '/');
     int rc = 0;
 
     if (has_yielded) {
-        *name = '\0';
-        rc = trust_dir_put(path, name + 1, slice_str(""), err);
+        rc = put_mark(c, name, err);
     } else if (unlink(path) != 0) {
         rc = err_set(err, ERR_IO, "cannot delete %s: %s", path, strerror(errno));
     }
     free(path);
+    free(name);
     return rc;
 }
