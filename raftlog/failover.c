@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "raftlog/core.h"
 
 #define TRIES      3
@@ -86,6 +87,33 @@ void failover_permit(const struct raftlog *log, struct raft_request_vote *vote)
     }
 }
 
+static void expire_election_timer(struct raftlog *log)
+{
+    uint64_t timer_ms = raft_timeout(&log->raft);
+
+    if (timer_ms > failover_now_ms(log)) {
+        log->failover.ahead_ms = timer_ms - env_mono_ms(log->env);
+    }
+}
+
+static bool is_behind(const struct raftlog *log, const struct raft_request_vote *vote)
+{
+    uint64_t index = store_last_index(log->store);
+    uint64_t term = store_term_of(log->store, index);
+
+    return vote->last_log_term < term ||
+           (vote->last_log_term == term && vote->last_log_index < index);
+}
+
+void failover_asked(struct raftlog *log, const struct raft_request_vote *vote)
+{
+    if (log->role == RAFTLOG_CANDIDATE && log->raft.candidate_state.in_pre_vote &&
+        is_behind(log, vote)) {
+        RARE_PATH("a candidate with a shorter log makes another repeat its pre-vote");
+        expire_election_timer(log);
+    }
+}
+
 void failover_voted(struct raftlog *log)
 {
     uint64_t after_ms = env_mono_ms(log->env) + 2 * STAGGER_MS;
@@ -109,7 +137,6 @@ void failover_turn(struct raftlog *log)
     struct failover *failover = &log->failover;
     uint64_t leader = core_leader(log);
     uint64_t now_ms = env_mono_ms(log->env);
-    uint64_t timer_ms;
 
     if (leader != 0 && leader != failover->gone) {
         failover->gone = 0;
@@ -121,10 +148,7 @@ void failover_turn(struct raftlog *log)
     failover->tries--;
     /* Who stood at the same time, having noticed it so much later, is apart then. */
     failover->due_ms = now_ms + (log->n_peers + rank(log)) * STAGGER_MS;
-    timer_ms = raft_timeout(&log->raft);
-    if (timer_ms > failover_now_ms(log)) {
-        failover->ahead_ms = timer_ms - now_ms;
-    }
+    expire_election_timer(log);
 }
 
 uint64_t failover_deadline_ms(const struct raftlog *log)

@@ -46,6 +46,7 @@ static bool receive_vote_request(struct raftlog *log, struct peer *peer,
     };
     failover_permit(log, &message.request_vote);
     core_receive(log, &message);
+    failover_asked(log, &message.request_vote);
     return true;
 }
 

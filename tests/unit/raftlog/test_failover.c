@@ -84,6 +84,28 @@ Test(failover, without_a_refusal_it_takes_the_election_timeout)
     cr_assert_not(somebody_leads());
 }
 
+/* Either follower's timer may fire first, and either may lack the last entry. */
+Test(failover, a_silent_leader_is_replaced_within_two_election_timeouts)
+{
+    rig_open(&rig, "silent", 3);
+    for (int i = 0; i < 20; i++) {
+        uint64_t silent = rig_elect(&rig);
+        uint64_t behind = rig_other(&rig, silent);
+        uint64_t ahead = rig_other(&rig, behind);
+
+        rig_isolate(&rig, behind, true);
+        rig_propose(&rig, silent, "only one follower has it");
+        rig_run(&rig, 3);
+        rig_isolate(&rig, behind, false);
+        rig_isolate(&rig, silent, true);
+        rig_run(&rig, 2 * RIG_ELECTION_MS + 10);
+        cr_assert_eq(rig_status(&rig, ahead).role, RAFTLOG_LEADER, "time %d", i);
+
+        rig_isolate(&rig, silent, false);
+        rig_run(&rig, 3 * RIG_HEARTBEAT_MS);
+    }
+}
+
 /* All apply the same large entry, and the leader needs longest. */
 Test(failover, members_that_were_busy_keep_their_leader)
 {
@@ -252,6 +274,26 @@ Test(failover, the_tries_are_limited)
 
     cr_assert_gt(rig.counted, 0);
     cr_assert_leq(rig.counted, 3 * 2, "to two members each time");
+}
+
+Test(failover, candidates_without_a_quorum_do_not_provoke_each_other)
+{
+    uint64_t leader;
+    uint64_t other;
+
+    rig_open(&rig, "minority", 5);
+    leader = rig_elect(&rig);
+    other = rig_other(&rig, leader);
+    for (unsigned id = 1; id <= 5; id++) {
+        if (id != leader && id != other) {
+            rig_stop(&rig, id);
+        }
+    }
+    rig.sees = count_vote_requests;
+    rig_run(&rig, 10 * RIG_ELECTION_MS);
+
+    cr_assert_gt(rig.counted, 0);
+    cr_assert_leq(rig.counted, 2 * 10 * 4, "each asks four members once per timeout");
 }
 
 static void meet(uint64_t one, uint64_t other)
