@@ -44,6 +44,7 @@ static void on_poll(void *owner, uint64_t number)
 
     if (disaster->is_converted && survivor->node == NULL) {
         survivor->config.force_new_cluster = false;
+        survivor->config.ignore_live_quorum = false;
         disaster->has_recovered = true;
         disaster->admin->is_paused = false;
         node_member_start(survivor);
@@ -52,8 +53,11 @@ static void on_poll(void *owner, uint64_t number)
         }
         return;
     }
-    if (survivor->has_rival && disaster->returner->absent && survivor->node == NULL) {
-        node_member_start(survivor); /* the operator has stopped the rival */
+    /* The operator has stopped any rival, and follows the advice of the refusal. */
+    if ((survivor->has_rival ? disaster->returner->absent : survivor->lacks_urls) &&
+        survivor->node == NULL) {
+        survivor->config.ignore_live_quorum = survivor->lacks_urls;
+        node_member_start(survivor);
     }
     /* A fault may have restarted it with the option still set. */
     if (node_member_is_up(survivor) && !survivor->stopping && !survivor->doomed &&

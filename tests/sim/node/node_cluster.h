@@ -41,6 +41,7 @@ struct node_member {
     bool asking; /* it joins, and has neither log nor state before it knows who it is */
     bool expendable; /* the others have all of its state: it may be harmed */
     bool has_rival;  /* another voter runs, so --force-new-cluster may refuse */
+    bool lacks_urls; /* it has refused, because it cannot ask the other voters */
     uint32_t port;   /* of other members */
     sqlite3 *reader; /* another process that reads its live database; or NULL */
     char client_address[32];
