@@ -81,18 +81,23 @@ void failover_permit(const struct raftlog *log, struct raft_request_vote *vote)
     bool gone = log->failover.gone != 0 && core_leader(log) == log->failover.gone;
     bool resigned = core_leader(log) == vote->candidate_id;
     bool forgotten = log->role == RAFTLOG_FOLLOWER && core_leader(log) == 0;
+    /* It never asks for votes, so a rejected candidate would not know when to repeat. */
+    bool overdue =
+        log->role == RAFTLOG_FOLLOWER && core_barred(log) &&
+        failover_now_ms(log) >= log->raft.election_timer_start + log->election_ms;
 
-    if (gone || resigned || forgotten) {
+    if (gone || resigned || forgotten || overdue) {
         vote->disrupt_leader = true;
     }
 }
 
-static void expire_election_timer(struct raftlog *log)
+/* Advances libraft's clock until at most left_ms of its election timer remain. */
+static void shorten_election_timer(struct raftlog *log, uint64_t left_ms)
 {
     uint64_t timer_ms = raft_timeout(&log->raft);
 
-    if (timer_ms > failover_now_ms(log)) {
-        log->failover.ahead_ms = timer_ms - env_mono_ms(log->env);
+    if (timer_ms > failover_now_ms(log) + left_ms) {
+        log->failover.ahead_ms = timer_ms - left_ms - env_mono_ms(log->env);
     }
 }
 
@@ -110,7 +115,7 @@ void failover_asked(struct raftlog *log, const struct raft_request_vote *vote)
     if (log->role == RAFTLOG_CANDIDATE && log->raft.candidate_state.in_pre_vote &&
         is_behind(log, vote)) {
         RARE_PATH("a candidate with a shorter log makes another repeat its pre-vote");
-        expire_election_timer(log);
+        shorten_election_timer(log, rank(log) * STAGGER_MS);
     }
 }
 
@@ -148,7 +153,7 @@ void failover_turn(struct raftlog *log)
     failover->tries--;
     /* Who stood at the same time, having noticed it so much later, is apart then. */
     failover->due_ms = now_ms + (log->n_peers + rank(log)) * STAGGER_MS;
-    expire_election_timer(log);
+    shorten_election_timer(log, 0);
 }
 
 uint64_t failover_deadline_ms(const struct raftlog *log)

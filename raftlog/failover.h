@@ -50,7 +50,7 @@ void failover_permit(const struct raftlog *log, struct raft_request_vote *vote);
 
 /* Call after libraft has processed the request. A candidate whose log is too short has
  * lost its leader too, so it would now grant a pre-vote that it refused earlier. This
- * member then repeats its own request instead of waiting for another timeout. */
+ * member then repeats its own request in its turn, instead of after another timeout. */
 void failover_asked(struct raftlog *log, const struct raft_request_vote *vote);
 
 /* This member gave its vote: who got it has time to win before the next try here. */

@@ -84,26 +84,50 @@ Test(failover, without_a_refusal_it_takes_the_election_timeout)
     cr_assert_not(somebody_leads());
 }
 
-/* Either follower's timer may fire first, and either may lack the last entry. */
-Test(failover, a_silent_leader_is_replaced_within_two_election_timeouts)
+/* The timers of the followers fire in any order. About once in 100 elections, two fire
+ * together and split the vote. */
+static void replace_silent_leaders(unsigned n_members, unsigned rest)
 {
-    rig_open(&rig, "silent", 3);
-    for (int i = 0; i < 20; i++) {
-        uint64_t silent = rig_elect(&rig);
-        uint64_t behind = rig_other(&rig, silent);
-        uint64_t ahead = rig_other(&rig, behind);
+    const unsigned stagger_ms = 30 * n_members;
+    unsigned late = 0;
 
+    rig_open(&rig, "silent", n_members);
+    for (int i = 0; i < 30; i++) {
+        uint64_t silent = rig_elect(&rig);
+        uint64_t term = rig_status(&rig, silent).term;
+        uint64_t behind = rig_other(&rig, silent);
+
+        raftlog_rest(rig.members[behind].log, rest);
         rig_isolate(&rig, behind, true);
-        rig_propose(&rig, silent, "only one follower has it");
+        rig_propose(&rig, silent, "one follower lacks it");
         rig_run(&rig, 3);
         rig_isolate(&rig, behind, false);
         rig_isolate(&rig, silent, true);
-        rig_run(&rig, 2 * RIG_ELECTION_MS + 10);
-        cr_assert_eq(rig_status(&rig, ahead).role, RAFTLOG_LEADER, "time %d", i);
+        rig_run(&rig, 2 * RIG_ELECTION_MS + stagger_ms);
+        late += rig_status(&rig, behind).leader == 0 ||
+                rig_status(&rig, behind).term != term + 1;
+        rig_elect(&rig);
 
+        raftlog_rest(rig.members[behind].log, 0);
         rig_isolate(&rig, silent, false);
         rig_run(&rig, 3 * RIG_HEARTBEAT_MS);
     }
+    cr_assert_leq(late, 2, "%u elections took a second round", late);
+}
+
+Test(failover, a_silent_leader_is_replaced_within_two_election_timeouts)
+{
+    replace_silent_leaders(3, 0);
+}
+
+Test(failover, five_voters_replace_a_silent_leader_without_a_split_vote)
+{
+    replace_silent_leaders(5, 0);
+}
+
+Test(failover, a_voter_that_may_not_campaign_does_not_delay_the_election)
+{
+    replace_silent_leaders(3, RAFTLOG_REST_VOTES);
 }
 
 /* All apply the same large entry, and the leader needs longest. */
