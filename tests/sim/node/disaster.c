@@ -53,9 +53,8 @@ static void on_poll(void *owner, uint64_t number)
         }
         return;
     }
-    /* The operator has stopped any rival, and follows the advice of the refusal. */
-    if ((survivor->has_rival ? disaster->returner->absent : survivor->lacks_urls) &&
-        survivor->node == NULL) {
+    /* The operator has stopped the rival, and follows the advice of the refusal. */
+    if (survivor->has_rival && disaster->returner->absent && survivor->node == NULL) {
         survivor->config.ignore_live_quorum = survivor->lacks_urls;
         node_member_start(survivor);
     }

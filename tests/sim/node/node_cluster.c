@@ -235,7 +235,7 @@ static void program_fatal(void *owner, const char *text)
         member->cluster->rolled_back++;
     } else if (member->disk_fails || member->disk_full || member->rotten) {
         member->cluster->disk_ends++;
-    } else if (strstr(text, "the addresses of other voters are unknown") != NULL) {
+    } else if (member->has_rival && strstr(text, "addresses of other voters") != NULL) {
         member->lacks_urls = true;
     } else if (!member->has_rival || strstr(text, "--ignore-live-quorum") == NULL) {
         fail(member->cluster, member->number, text);
