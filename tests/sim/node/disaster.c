@@ -134,8 +134,7 @@ static void on_strike(void *owner, uint64_t number)
     }
     member_admin_forget(admin);
     managed_run_disconnect(admin->managed);
-    ledger_rewind(&admin->managed->ledger, survivor->number,
-                  kv_applied_index(survivor->node->kv));
+    ledger_rewind(&admin->managed->ledger, survivor);
     node_observer_restart(disaster->observer, NULL);
     node_member_kill(survivor, false, true);
     survivor->has_rival =

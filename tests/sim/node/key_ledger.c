@@ -9,6 +9,7 @@
 #include "api/status.h"
 #include "base/check.h"
 #include "kv/trust/trust.h"
+#include "node/node_parts.h"
 #include "tests/sim/node/sim_cert.h"
 
 void ledger_fail(struct key_ledger *ledger, const char *format, ...)
@@ -152,19 +153,32 @@ void ledger_vacate_machine(struct key_ledger *ledger, uint32_t machine, uint64_t
     }
 }
 
-void ledger_rewind(struct key_ledger *ledger, uint32_t machine, uint64_t index)
+void ledger_rewind(struct key_ledger *ledger, const struct node_member *survivor)
 {
+    uint64_t index = kv_applied_index(survivor->node->kv);
+
     for (size_t i = 0; i < ledger->n; i++) {
         struct sim_key *key = &ledger->keys[i];
 
         key->at_risk |= key->is_member
-                            ? key->machine != machine
+                            ? key->machine != survivor->number
                             : key->listed.time == 0 || key->listed.index > index;
         if (key->removed.index > index) {
             key->removed = (struct key_event){0};
         }
     }
     ledger->applied = index;
+    ledger->former_cluster_id = survivor->node->members.cluster_id;
+    ledger->shared_index = index;
+}
+
+uint64_t ledger_applied_by(const struct key_ledger *ledger, const struct node *node)
+{
+    uint64_t applied = kv_applied_index(node->kv);
+    bool is_former = ledger->former_cluster_id != 0 &&
+                     node->members.cluster_id == ledger->former_cluster_id;
+
+    return is_former && applied > ledger->shared_index ? ledger->shared_index : applied;
 }
 
 /* ---- checks ---- */

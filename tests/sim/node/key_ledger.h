@@ -41,6 +41,9 @@ struct key_ledger {
     struct sim_key keys[LEDGER_KEYS_MAX];
     size_t n;
     uint64_t applied; /* the highest index that any member has applied */
+    /* After a recovery: the former cluster, and the last index known to be shared. */
+    uint64_t former_cluster_id;
+    uint64_t shared_index;
 };
 
 /* False once there is room only for the keys of members that must still join. */
@@ -65,8 +68,12 @@ void ledger_endanger_machine(struct key_ledger *ledger, uint32_t machine);
 /* The members that had joined on this machine before that time are gone. */
 void ledger_vacate_machine(struct key_ledger *ledger, uint32_t machine, uint64_t time);
 
-/* A recovery keeps this machine, and perhaps no entry after this index. */
-void ledger_rewind(struct key_ledger *ledger, uint32_t machine, uint64_t index);
+/* A recovery keeps this member, and perhaps no entry that it has not applied. */
+void ledger_rewind(struct key_ledger *ledger, const struct node_member *survivor);
+
+/* How much of the ledger's history a member has applied. A member of the former cluster
+ * has other entries at the later indexes. */
+uint64_t ledger_applied_by(const struct key_ledger *ledger, const struct node *node);
 
 /* ---- checks; `sent` is the time of the request ---- */
 

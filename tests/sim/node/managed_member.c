@@ -240,8 +240,8 @@ static void turned(struct node_member *member)
     if (member->asking || member->doomed) {
         return;
     }
-    if (kv_applied_index(member->node->kv) > all->ledger->applied) {
-        all->ledger->applied = kv_applied_index(member->node->kv);
+    if (ledger_applied_by(all->ledger, member->node) > all->ledger->applied) {
+        all->ledger->applied = ledger_applied_by(all->ledger, member->node);
     }
     peer_port_check(all->ledger, member);
 }

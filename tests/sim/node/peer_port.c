@@ -11,10 +11,12 @@
 #define UNUSED_ID 1
 
 /* The trust file can know more than the state, after a crash or in a new member. */
-static bool knows_removal(const struct node *node, const struct sim_key *key)
+static bool knows_removal(const struct key_ledger *ledger, const struct node *node,
+                          const struct sim_key *key)
 {
     return endorsement_is_removed(node->trust.peers, key->identity.key_id) ||
-           (key->removed.time != 0 && kv_applied_index(node->kv) >= key->removed.index);
+           (key->removed.time != 0 &&
+            ledger_applied_by(ledger, node) >= key->removed.index);
 }
 
 /* The exception of ADR 41: the key's own member, while Raft may need its vote. */
@@ -60,7 +62,7 @@ void peer_port_check(struct key_ledger *ledger, struct node_member *member)
         struct sim_key *key = &ledger->keys[i];
         struct raftlog_configuration committed;
 
-        if (!key->is_member || !key->at_risk || !knows_removal(node, key)) {
+        if (!key->is_member || !key->at_risk || !knows_removal(ledger, node, key)) {
             continue;
         }
         if (key->removed_member == 0) {
