@@ -362,6 +362,7 @@ struct layer_status {
     enum host_state state;
     const char *why;
     int64_t revision;
+    int failures;
 };
 
 static char *value_of(const struct hosts_report *report, const struct layer_status *layer,
@@ -380,6 +381,9 @@ static char *value_of(const struct hosts_report *report, const struct layer_stat
     }
     if (layer->trying.len > 0) {
         json_object_set_new(value, "trying", json_text_new(layer->trying));
+    }
+    if (layer->failures > 0) {
+        json_object_set_new(value, "failures", json_integer(layer->failures));
     }
     if (report->asked_rev > 0) {
         json_object_set_new(value, "revision", json_integer(revision));
@@ -448,7 +452,8 @@ void hosts_report_set(struct hosts_report *report, const struct host_status *sta
             .wanted = config_release_id(status->wanted, entry->prefix),
             .state = status->state,
             .why = status->why,
-            .revision = status->revision};
+            .revision = status->revision,
+            .failures = status->failures};
 
         if (status->trying != NULL) {
             layer.trying = config_release_id(status->trying, entry->prefix);

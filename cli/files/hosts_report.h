@@ -52,6 +52,10 @@ struct host_status {
     const char *why;                     /* for the operator; "" if healthy */
     int64_t revision;                    /* see hosts_report_confirm */
 
+    /* Failed exits of the program with the release on trial, or else the installed one.
+     * The host clears it once the program has run for some minutes. */
+    int failures;
+
     /* Replace why and revision in the layers whose release is not the rejected one. */
     const char *now_why; /* or NULL */
     int64_t now_revision;
