@@ -103,23 +103,22 @@ static void free_uses(struct uses *uses)
 static char *problem_of(const struct host_info *info)
 {
     char age[HOSTS_AGE_MAX] = "an unknown time";
-    char *failure, *text;
+    enum host_verdict verdict = host_verdict(info);
+    char *last, *text;
 
-    if (info->connected && host_answer(info) != HOST_APPLIED) {
-        return host_problem_text(info);
-    }
     if (info->connected) {
-        return host_warning_text(info);
+        return verdict != VERDICT_APPLIED ? host_problem_text(info) : NULL;
     }
     if (info->age_ms >= 0) {
         hosts_age_text(info->age_ms, age);
     }
-    if (!host_has_failed(info)) {
+    if (verdict == VERDICT_AWAY && info->failures == 0) {
         return mem_printf("unreachable for %s", age);
     }
-    failure = host_problem_text(info);
-    text = mem_printf("unreachable for %s; last report: %s", age, failure);
-    free(failure);
+    last = host_problem_text(info);
+    text = mem_printf("%s for %s; last report: %s",
+                      info->stopped ? "stopped" : "unreachable", age, last);
+    free(last);
     return text;
 }
 
@@ -133,8 +132,8 @@ static void print_remedies(const struct hosts *hosts, struct arena *arena)
 
     for (const struct host_info *info = hosts->items; info < hosts->items + hosts->n;
          info++) {
-        dead = !info->connected && host_has_failed(info) ? info : dead;
-        halted |= info->connected && info->state == HOST_WAITS;
+        dead = host_verdict(info) == VERDICT_AWAY_FAILED ? info : dead;
+        halted |= host_verdict(info) == VERDICT_HALTED;
     }
     if (dead != NULL) {
         struct slice folder = slice_join(prefix, slice_str(HOSTS_FOLDER), arena);
@@ -207,6 +206,10 @@ static void json_host(struct json *j, const struct host_info *info)
     } else {
         json_none(j);
     }
+    json_name(j, "verdict");
+    json_text(j, slice_str(host_rule(info)->name));
+    json_name(j, "failures");
+    json_int(j, info->failures);
     json_close_object(j);
 }
 
@@ -265,8 +268,10 @@ static enum exit_code show(struct session *session, const char *prefix, bool wai
         print_remedies(&hosts, &session->arena);
     }
     for (size_t i = 0; i < hosts.n; i++) {
-        if (waited ? host_has_failed(&hosts.items[i])
-                   : host_needs_attention(&hosts.items[i])) {
+        const struct host_info *info = &hosts.items[i];
+
+        if (waited ? info->pointer != NULL && host_rule(info)->after_wait == EFFECT_FAIL
+                   : host_rule(info)->status == EFFECT_FAIL) {
             code = EXIT_HOST;
         }
     }
@@ -304,13 +309,14 @@ const struct command command_release_status = {
     .details =
         "Prints one line for each release that is running or assigned, then one\n"
         "for each host that is not running its assigned release: its check\n"
-        "rejected the release, its program failed, or it has not reported for a\n"
-        "minute. Hosts report their status through kvctl reload.\n\n"
+        "rejected the release, its program failed, it was stopped, or it has not\n"
+        "reported for a minute. Hosts report their status through kvctl reload.\n\n"
         "Exits with code 8 if a reachable host has not installed its release or\n"
-        "the latest values of its templates, or has local edits. Otherwise the\n"
-        "command exits with code 4 if files of an assigned release were changed\n"
-        "or deleted. A slow --each command and an unreachable host are listed,\n"
-        "but do not affect the exit code. To retire a host, delete the key\n"
+        "the latest values of its templates, has local edits, shares its name with\n"
+        "another host, or has a program that keeps failing. Otherwise the command\n"
+        "exits with code 4 if files of an assigned release were changed or deleted.\n"
+        "A slow --each command and a stopped or unreachable host are listed, but\n"
+        "do not affect the exit code. To retire a host, delete the key\n"
         "PREFIX.hosts/NAME.\n\n"
         "Use --wait after changing keys that templates read. It writes the key\n"
         "PREFIX.hosts/.sync, and exits with code 8 at the timeout or at the first\n"

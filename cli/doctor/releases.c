@@ -19,7 +19,7 @@ struct checks {
 };
 
 /* One finding stands for all hosts of a prefix that rejected their configuration, or else
- * for those whose files differ for another reason. */
+ * for those that pass with a remark. */
 static void add_hosts(const struct hosts *hosts, const char *prefix, bool rejected,
                       struct findings *findings)
 {
@@ -29,8 +29,10 @@ static void add_hosts(const struct hosts *hosts, const char *prefix, bool reject
 
     for (size_t i = 0; i < hosts->n; i++) {
         const struct host_info *info = &hosts->items[i];
+        enum verdict_effect effect = host_rule(info)->doctor;
 
-        if (info->connected && (host_answer(info) == HOST_REJECTED) == rejected) {
+        if (rejected ? effect == EFFECT_FAIL
+                     : effect == EFFECT_PASS && host_has_remark(info)) {
             n++;
             if (first == NULL || first->state == HOST_WAITS) { /* it is not the cause */
                 first = info;
@@ -44,8 +46,7 @@ static void add_hosts(const struct hosts *hosts, const char *prefix, bool reject
         snprintf(more, sizeof(more), " (one of %zu)", n);
     }
     name = quote_unless_plain(slice_str(first->name));
-    text = host_answer(first) == HOST_APPLIED ? host_warning_text(first)
-                                              : host_problem_text(first);
+    text = host_problem_text(first);
     findings_add(findings, rejected ? FINDING_HOST_REFUSES : FINDING_HOST_DIFFERS,
                  mem_printf("Host %s of %s%s %s.", name, prefix, more, text));
     free(name);

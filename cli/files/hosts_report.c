@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/files/hosts_stop.h"
 #include "cli/files/json_text.h"
 #include "cli/files/layout.h"
 #include "cli/lib/kvd_parts.h"
@@ -24,6 +25,11 @@
 #define REMOVE_MS 1000
 #define FLUSH_S   3
 
+/* Hosts with one name keep overwriting each other's report, which shows that both live.
+ * The conflict ends after more than two RENEW_MS of checks without such a write. */
+#define CONFLICT_MS     5000
+#define CONFLICT_CHECKS 9
+
 const char *const host_state_names[HOST_UNKNOWN] = {
     [HOST_RUNS] = "runs",
     [HOST_REFUSED] = "refused",
@@ -33,12 +39,15 @@ const char *const host_state_names[HOST_UNKNOWN] = {
 
 struct entry {
     const char *prefix;
+    char *folder; /* "<prefix>.hosts/" */
     char *key;
-    bool written; /* thread only, like the next five */
-    bool refused; /* the last write was */
-    bool denied;  /* no write has succeeded since one was refused */
-    bool exists;  /* the cluster may have a report of this run or an earlier one */
+    char *stop_key; /* see hosts_stop.h */
+    bool written;   /* thread only, like the next six */
+    bool refused;   /* the last write was */
+    bool denied;    /* no write has succeeded since one was refused */
+    bool exists;    /* the cluster may have a report of this run or an earlier one */
     bool unreadable;
+    bool conflict;    /* in the last write */
     int64_t rev;      /* of the last write; 0: unknown */
     char *value;      /* NULL: there is nothing to report yet */
     int64_t revision; /* in value */
@@ -56,7 +65,11 @@ struct hosts_report {
     int64_t lease;  /* thread only, like the flags; 0: none yet */
     bool inherited; /* the lease holds only reports of an earlier run */
     bool warned_denied;
-    bool warned_shared; /* a duplicate host name was reported */
+    bool warned_shared;  /* a duplicate host name was reported */
+    int conflict_checks; /* until a name conflict ends; 0: there is none */
+    bool returned;       /* a report has replaced the record of a stop */
+    bool is_new;         /* a report had no predecessor */
+    bool pruned;
 
     pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
@@ -65,7 +78,8 @@ struct hosts_report {
     int64_t asked_rev; /* to confirm; 0: reports have no revision */
     bool dirty;        /* an entry is dirty */
     bool writing;
-    bool rewrite; /* write all entries, even unchanged ones */
+    bool rewrite;  /* write all entries, even unchanged ones */
+    bool stopping; /* the thread records a clean stop, and exits */
     bool closing;
 };
 
@@ -87,6 +101,26 @@ static int64_t lease_id_of(const char *key)
     SHA256((const uint8_t *)key, strlen(key), hash);
     memcpy(&id, hash, sizeof(id));
     return (int64_t)(id >> 1 | 1);
+}
+
+/* A stop has its own lease, so that the next run may have other permissions. */
+static int64_t stop_lease_id(const struct hosts_report *report)
+{
+    return lease_id_of(report->entries[report->n - 1].stop_key);
+}
+
+/* If the cluster is unreachable, the lease expires instead. */
+static void revoke_lease(struct hosts_report *report, int64_t id)
+{
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    struct client_request request = {
+        .method = &client_lease_revoke, .message = &revoke.base, .timeout_ms = REMOVE_MS};
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    Etcdserverpb__LeaseRevokeResponse *res;
+
+    revoke.id = id;
+    client_ask(kvd_inner(report->client), &request, &arena, &res, NULL);
+    arena_close(&arena);
 }
 
 static struct entry *find_entry(struct hosts_report *report, struct kvd_bytes key)
@@ -138,21 +172,33 @@ static int acquire_lease(struct hosts_report *report, struct kvd_error *error)
     return rc;
 }
 
+/* All reports are written again, and what they replace is no sign of a conflict. */
+static void forget_writes(struct hosts_report *report)
+{
+    report->conflict_checks = 0;
+    for (size_t i = 0; i < report->n; i++) {
+        report->entries[i].written = false;
+        report->entries[i].rev = 0;
+    }
+}
+
 /* The lease is gone, and so are its keys. */
 static void forget_lease(struct hosts_report *report)
 {
     report->lease = 0;
-    for (size_t i = 0; i < report->n; i++) {
-        report->entries[i].written = false;
-    }
+    forget_writes(report);
 }
 
-/* Warns once if another process wrote the key since this one did. */
-static void warn_if_shared(struct hosts_report *report, struct entry *entry,
-                           const struct kvd_result *written)
+/* Notes whether another host wrote the key since this one did. */
+static void detect_conflict(struct hosts_report *report, const struct entry *entry,
+                            const struct kvd_result *found)
 {
-    if (entry->rev > 0 && written->n_kvs == 1 &&
-        written->kvs[0].mod_revision > entry->rev && !report->warned_shared) {
+    if (entry->rev == 0 || found->n_kvs != 1 || found->kvs[0].lease == 0 ||
+        found->kvs[0].mod_revision <= entry->rev) {
+        return;
+    }
+    report->conflict_checks = CONFLICT_CHECKS;
+    if (!report->warned_shared) {
         char *text =
             mem_printf("Another process also reports as %s in %s: give each a unique "
                        "name (--name).",
@@ -162,7 +208,21 @@ static void warn_if_shared(struct hosts_report *report, struct entry *entry,
         free(text);
         report->warned_shared = true;
     }
-    entry->rev = written->revision;
+}
+
+static char *with_conflict(const char *text)
+{
+    json_t *value = json_text_load(slice_str(text));
+    char *marked;
+
+    json_object_set_new(value, "conflict", json_true());
+    if (json_string_length(json_object_get(value, "why")) == 0) {
+        json_object_set_new(value, "why", json_string(HOST_WHY_CONFLICT));
+    }
+    marked = json_dumps(value, JSON_COMPACT);
+    CHECK(marked != NULL);
+    json_decref(value);
+    return marked;
 }
 
 /* Requests the previous value if this user has permission to read it. */
@@ -198,7 +258,10 @@ static int write_entry(struct hosts_report *report, struct entry *entry,
     entry->refused = rc == KVD_REFUSED;
     if (rc == 0) {
         report->inherited = false;
-        warn_if_shared(report, entry, written);
+        report->is_new |= written->n_kvs == 0;
+        report->returned |= written->n_kvs == 1 && written->kvs[0].lease == 0;
+        detect_conflict(report, entry, written);
+        entry->rev = written->revision;
         kvd_result_free(written);
     } else {
         entry->rev = 0; /* the outcome is unknown */
@@ -219,11 +282,14 @@ static int write_entry(struct hosts_report *report, struct entry *entry,
 /* Returns an allocated copy of the value to write, or NULL if it is up to date. */
 static char *take_value(struct hosts_report *report, struct entry *entry)
 {
+    bool conflict = report->conflict_checks > 0;
     char *value = NULL;
 
     pthread_mutex_lock(&report->mutex);
-    if (entry->value != NULL && (entry->dirty || !entry->written)) {
-        value = mem_strdup(entry->value);
+    if (entry->value != NULL &&
+        (entry->dirty || !entry->written || entry->conflict != conflict)) {
+        value = conflict ? with_conflict(entry->value) : mem_strdup(entry->value);
+        entry->conflict = conflict;
         entry->dirty = false;
     }
     pthread_mutex_unlock(&report->mutex);
@@ -259,7 +325,8 @@ static void check_entry(struct hosts_report *report, struct entry *entry)
         entry->unreadable = refusal_in_public(&error) == REFUSAL_PERMISSION_DENIED;
         return;
     }
-    entry->written = found->n_kvs == 1 && found->kvs[0].mod_revision >= entry->rev;
+    detect_conflict(report, entry, found);
+    entry->written = found->n_kvs == 1 && found->kvs[0].mod_revision == entry->rev;
     kvd_result_free(found);
 }
 
@@ -271,8 +338,10 @@ static void check_entries(struct hosts_report *report)
     rewrite = report->rewrite;
     report->rewrite = false;
     pthread_mutex_unlock(&report->mutex);
+    if (rewrite) {
+        forget_writes(report);
+    }
     for (size_t i = 0; i < report->n; i++) {
-        report->entries[i].written &= !rewrite;
         check_entry(report, &report->entries[i]);
     }
 }
@@ -293,14 +362,29 @@ static bool is_silenced(struct hosts_report *report)
     return silenced;
 }
 
+/* Only new names add records of stops, so it suffices that new hosts prune them. */
+static void clean_up_stops(struct hosts_report *report)
+{
+    if (report->returned) {
+        revoke_lease(report, stop_lease_id(report));
+    }
+    for (size_t i = 0; report->is_new && !report->pruned && i < report->n; i++) {
+        hosts_stop_prune(report->scope, report->entries[i].folder);
+    }
+    report->pruned |= report->is_new;
+    report->returned = false;
+}
+
 /* Renews the lease, so that a reporting host always appears connected, and writes the
  * changed reports. Returns the time until the next call is due. */
-static int64_t publish(struct hosts_report *report)
+static int64_t publish(struct hosts_report *report, bool periodic)
 {
     bool silenced = is_silenced(report);
     int rc = silenced ? 0 : renew_lease(report);
+    bool had_conflict = report->conflict_checks > 0;
 
     if (rc == 0) {
+        report->conflict_checks -= periodic && report->conflict_checks > 0;
         check_entries(report);
     }
     for (size_t i = 0; i < report->n && (rc == 0 || rc == KVD_REFUSED); i++) {
@@ -314,9 +398,65 @@ static int64_t publish(struct hosts_report *report)
     if (silenced && (rc == 0 || rc == KVD_REFUSED) && !is_silenced(report)) {
         rc = renew_lease(report);
     }
-    return rc == 0 || rc == KVD_REFUSED
-               ? RENEW_MS
-               : RETRY_MS + RETRY_MS / 100 * (int64_t)host_percentile(report->host.name);
+    if (rc != 0 && rc != KVD_REFUSED) {
+        return RETRY_MS + RETRY_MS / 100 * (int64_t)host_percentile(report->host.name);
+    }
+    if (rc == 0) {
+        clean_up_stops(report);
+    }
+    if (report->conflict_checks > 0) {
+        return had_conflict ? CONFLICT_MS : 0; /* the last write may have revealed it */
+    }
+    return RENEW_MS;
+}
+
+static bool has_reported(const struct hosts_report *report)
+{
+    bool reported = false;
+
+    for (size_t i = 0; i < report->n; i++) {
+        reported |= report->entries[i].value != NULL;
+    }
+    return reported;
+}
+
+/* Returns whether the layer no longer needs the lease of the reports. If a permission or
+ * a quota prevents the second key, the record takes that lease instead. */
+static bool write_stop(struct hosts_report *report, const struct entry *entry)
+{
+    struct kvd_put_options options = {.lease = stop_lease_id(report)};
+    char *record = hosts_stop_record(entry->value);
+    int rc = kvd_put(report->scope, kvd_str(entry->stop_key), kvd_str(""), &options, NULL,
+                     NULL);
+
+    options.lease = rc == 0 ? 0 : lease_id_of(main_key(report));
+    rc = kvd_put(report->scope, kvd_str(entry->key), kvd_str(record), &options, NULL,
+                 NULL);
+    free(record);
+    return rc == 0 ? options.lease == 0 : !entry->exists;
+}
+
+/* The values no longer change. A report that cannot be replaced stays, as after a crash.
+ */
+static void record_stop(struct hosts_report *report)
+{
+    int64_t id = stop_lease_id(report);
+    int64_t ttl_s;
+    bool replaced = true;
+
+    if (kvd_lease_grant(report->scope, LEASE_S, id, &id, &ttl_s, NULL) == KVD_EXISTS) {
+        kvd_lease_renew(report->scope, id, &ttl_s, NULL);
+    }
+    for (size_t i = 0; i < report->n; i++) {
+        const struct entry *entry = &report->entries[i];
+
+        if (entry->value != NULL) {
+            replaced &= write_stop(report, entry);
+        }
+    }
+    if (replaced && report->lease != 0) {
+        revoke_lease(report, report->lease);
+    }
 }
 
 /* Waits for a change or the next renewal. The caller holds the mutex. */
@@ -337,17 +477,25 @@ static void *report_run(void *owner)
     struct hosts_report *report = owner;
 
     pthread_mutex_lock(&report->mutex);
-    while (!report->closing) {
+    while (!report->closing && !report->stopping) {
+        bool periodic = !report->dirty;
         int64_t wait_ms;
 
         report->dirty = false;
         report->writing = true;
         pthread_mutex_unlock(&report->mutex);
-        wait_ms = publish(report);
+        wait_ms = publish(report, periodic);
         pthread_mutex_lock(&report->mutex);
         report->writing = false;
         pthread_cond_broadcast(&report->changed);
         wait_for_change(report, wait_ms);
+    }
+    if (!report->closing) {
+        pthread_mutex_unlock(&report->mutex);
+        record_stop(report);
+        pthread_mutex_lock(&report->mutex);
+        report->dirty = false;
+        pthread_cond_broadcast(&report->changed);
     }
     pthread_mutex_unlock(&report->mutex);
     return NULL;
@@ -516,13 +664,15 @@ static void name_entries(struct hosts_report *report, const char *const *prefixe
 
     for (size_t i = 0; i < report->n; i++) {
         const char *prefix = prefixes[i];
+        struct entry *entry = &report->entries[i];
 
-        report->entries[i].prefix = prefix;
-        report->entries[i].key =
-            prefix == top
-                ? mem_printf("%.*s" HOSTS_FOLDER "%s", trimmed(prefix), prefix, name)
-                : mem_printf("%.*s" HOSTS_FOLDER "%s/%.*s", trimmed(prefix), prefix, name,
-                             trimmed(rest), rest);
+        entry->prefix = prefix;
+        entry->folder = mem_printf("%.*s" HOSTS_FOLDER, trimmed(prefix), prefix);
+        entry->key = prefix == top ? mem_printf("%s%s", entry->folder, name)
+                                   : mem_printf("%s%s/%.*s", entry->folder, name,
+                                                trimmed(rest), rest);
+        entry->stop_key = mem_printf("%s" HOSTS_STOP_LEASE "%s", entry->folder,
+                                     entry->key + strlen(entry->folder));
     }
 }
 
@@ -532,7 +682,9 @@ static void report_free(struct hosts_report *report)
     pthread_mutex_destroy(&report->mutex);
     pthread_cond_destroy(&report->changed);
     for (size_t i = 0; i < report->n; i++) {
+        free(report->entries[i].folder);
         free(report->entries[i].key);
+        free(report->entries[i].stop_key);
         free(report->entries[i].value);
     }
     free(report->entries);
@@ -570,27 +722,17 @@ int hosts_report_open(struct kvd_client *client, const char *const *prefixes, si
     return 0;
 }
 
-/* Revoking the lease deletes the report. If the cluster is unreachable, it expires. */
-static void remove_report(struct hosts_report *report)
+static void end_thread(struct hosts_report *report)
 {
-    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    struct client_request request = {
-        .method = &client_lease_revoke, .message = &revoke.base, .timeout_ms = REMOVE_MS};
-    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    Etcdserverpb__LeaseRevokeResponse *res;
-    bool reported = false;
-
-    for (size_t i = 0; i < report->n; i++) {
-        reported |= report->entries[i].value != NULL;
-    }
-    revoke.id = lease_id_of(main_key(report)); /* even if the grant was interrupted */
-    if (reported) {
-        client_ask(kvd_inner(report->client), &request, &arena, &res, NULL);
-    }
-    arena_close(&arena);
+    pthread_mutex_lock(&report->mutex);
+    report->closing = true;
+    pthread_cond_broadcast(&report->changed);
+    pthread_mutex_unlock(&report->mutex);
+    kvd_cancel(report->scope);
+    pthread_join(report->thread, NULL);
 }
 
-void hosts_report_close(struct hosts_report *report, bool remove)
+void hosts_report_close(struct hosts_report *report, bool stopped)
 {
     struct timespec until;
 
@@ -600,16 +742,26 @@ void hosts_report_close(struct hosts_report *report, bool remove)
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += FLUSH_S;
     pthread_mutex_lock(&report->mutex);
-    while (!remove && (report->dirty || report->writing) &&
+    if (stopped && has_reported(report)) {
+        report->stopping = report->dirty = true;
+        pthread_cond_broadcast(&report->changed);
+    }
+    while ((report->dirty || report->writing) &&
            pthread_cond_timedwait(&report->changed, &report->mutex, &until) == 0) {
     }
-    report->closing = true;
-    pthread_cond_broadcast(&report->changed);
     pthread_mutex_unlock(&report->mutex);
-    kvd_cancel(report->scope);
-    pthread_join(report->thread, NULL);
-    if (remove) {
-        remove_report(report);
+    end_thread(report);
+    report_free(report);
+}
+
+void hosts_report_remove(struct hosts_report *report)
+{
+    if (report == NULL) {
+        return;
+    }
+    end_thread(report);
+    if (has_reported(report)) { /* even if the grant was interrupted */
+        revoke_lease(report, lease_id_of(main_key(report)));
     }
     report_free(report);
 }

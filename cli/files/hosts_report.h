@@ -6,7 +6,8 @@
  *
  * "trying":"v2" is present while a release is on trial. "revision":34 says that the state
  * is the outcome of what the cluster held at that revision or later; 0 confirms nothing.
- * libkvd and kvctl 0.5.0 omit it.
+ * libkvd and kvctl 0.5.0 omit it. "failures":2 counts the program's recent failed exits,
+ * and "conflict":true says that another live process writes the same key.
  *
  * With several layers (layers.h) this is the key of the highest one. Each lower layer has
  * <prefix>.hosts/<name>/<prefix of the highest>, with the same lease. */
@@ -23,6 +24,10 @@
 
 /* The one "why" that reports no difference. Readers compare it, so never change it. */
 #define HOST_WHY_SLOW "its command has been running for more than a minute"
+
+/* The "why" of a conflict without another reason, for readers that know no "conflict". */
+#define HOST_WHY_CONFLICT                                                                \
+    "its name conflicts with another host's; give each a unique --name"
 
 enum host_state {
     HOST_RUNS,    /* it runs the wanted release */
@@ -77,8 +82,11 @@ void hosts_report_set_state(struct hosts_report *report, enum host_state state,
                             const struct config_version *now,
                             const struct config_version *wanted, const char *why);
 
-/* If remove is set, as in a clean shutdown, deletes the report. Otherwise waits briefly
- * for the last report to be written. */
-void hosts_report_close(struct hosts_report *report, bool remove);
+/* Waits briefly for the last report to be written or, after a clean stop, to be replaced
+ * with the record of that stop (hosts_stop.h). */
+void hosts_report_close(struct hosts_report *report, bool stopped);
+
+/* Closes and deletes the report. */
+void hosts_report_remove(struct hosts_report *report);
 
 #endif

@@ -382,7 +382,7 @@ void kvd_config_close(struct kvd_config *config)
         return;
     }
     config_follow_close(config->follow);
-    hosts_report_close(config->report, true);
+    hosts_report_remove(config->report);
     config_install_close(&config->backup);
     kvd_files_free(config->files);
     kvd_close(config->client);

@@ -1,5 +1,4 @@
-/* Reads all reports as one range, and the TTL of each lease separately. Invalid members
- * of a report are ignored, because any client can write there. */
+/* Reads all reports as one range, and the TTL of each lease separately. */
 #include "cli/release/hosts.h"
 
 #include <inttypes.h>
@@ -11,14 +10,13 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/suggest.h"
-#include "cli/files/json_text.h"
+#include "cli/files/hosts_stop.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 #include "cli/release/switching.h"
 
-#define CONNECTED_MS 60000
-#define WHY_SHOWN    ERR_TEXT_MAX
+#define WHY_SHOWN ERR_TEXT_MAX
 
 /* For which reports to read the age, which costs a call each. */
 enum ages {
@@ -46,35 +44,7 @@ void hosts_age_text(int64_t age_ms, char out[HOSTS_AGE_MAX])
 
 /* ---- reading ---- */
 
-static enum host_state state_of(struct slice name)
-{
-    enum host_state state = 0;
-
-    while (state < HOST_UNKNOWN && !slice_eq(name, slice_str(host_state_names[state]))) {
-        state++;
-    }
-    return state;
-}
-
-static void read_labels(struct host *host, const json_t *labels, struct arena *arena)
-{
-    const char **texts = arena_alloc(arena, HOST_LABELS_MAX * sizeof(*texts));
-    const json_t *label;
-    size_t i;
-
-    json_array_foreach(labels, i, label)
-    {
-        const char *text = json_string_value(label);
-
-        if (text != NULL && host->n_labels < HOST_LABELS_MAX) {
-            texts[host->n_labels++] = arena_text(arena, text);
-        }
-    }
-    host->labels = texts;
-}
-
-static int read_age(struct host_info *info, struct client *client, int64_t lease,
-                    struct err *err)
+static int read_age(struct host_info *info, struct client *client, struct err *err)
 {
     Etcdserverpb__LeaseTimeToLiveRequest request =
         ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
@@ -82,45 +52,52 @@ static int read_age(struct host_info *info, struct client *client, int64_t lease
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     int rc;
 
-    info->age_ms = -1;
-    if (lease == 0) {
+    host_set_age(info, -1);
+    if (info->lease == 0) {
         return 0;
     }
-    request.id = lease;
+    request.id = info->lease;
     rc =
         client_call(client, &client_lease_time_to_live, &request.base, &arena, &res, err);
     if (rc == 0 && res->ttl >= 0) {
-        info->age_ms = (res->grantedttl - res->ttl) * 1000;
-        info->connected = info->age_ms < CONNECTED_MS;
+        host_set_age(info, (res->grantedttl - res->ttl) * 1000);
     }
     arena_close(&arena);
     return rc;
 }
 
-static void read_report(struct host_info *info, const struct hosts *hosts,
-                        struct slice name, const Mvccpb__KeyValue *kv,
-                        struct arena *arena)
+static int read_ages(struct hosts *hosts, struct client *client, enum ages ages,
+                     struct err *err)
 {
-    json_t *report = json_text_load(slice_of(kv->value.data, kv->value.len));
-    const uint8_t *layer = memchr(name.ptr, '/', name.len);
+    int rc = 0;
 
-    *info = (struct host_info){
-        .name = slice_text(name, arena),
-        .host.name = slice_text(
-            layer != NULL ? slice_of(name.ptr, layer - name.ptr) : name, arena),
-        .release = json_text_in(report, "release", arena),
-        .wanted = json_text_in(report, "wanted", arena),
-        .trying = json_text_in(report, "trying", arena),
-        .state = state_of(json_text_in(report, "state", arena)),
-        .why = json_text_in(report, "why", arena),
-        .confirms = json_is_integer(json_object_get(report, "revision")),
-        .revision = json_integer_value(json_object_get(report, "revision")),
-        .rev = kv->mod_revision,
-    };
-    read_labels(&info->host, json_object_get(report, "labels"), arena);
-    json_decref(report);
-    info->pointer = host_pointer(&info->host, &hosts->pointers);
-    info->assigned = info->pointer != NULL ? info->pointer->name.id : slice_of("", 0);
+    for (size_t i = 0; rc == 0 && ages != AGES_NONE && i < hosts->n; i++) {
+        struct host_info *info = &hosts->items[i];
+
+        if (ages == AGES_ALL || host_has_remark(info) ||
+            host_rule(info)->doctor == EFFECT_FAIL) {
+            rc = read_age(info, client, err);
+        }
+    }
+    return rc;
+}
+
+/* Gives the records of stops their leases, by name, and drops those that have expired. */
+static void match_stops(struct hosts *hosts, const json_t *leases)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < hosts->n; i++) {
+        struct host_info info = hosts->items[i];
+
+        if (info.stopped && info.lease == 0) {
+            info.lease = json_integer_value(json_object_get(leases, info.name));
+        }
+        if (!info.stopped || info.lease != 0) {
+            hosts->items[kept++] = info;
+        }
+    }
+    hosts->n = kept;
 }
 
 static void explain_denial(struct slice prefix, struct err *err)
@@ -135,8 +112,8 @@ static void explain_denial(struct slice prefix, struct err *err)
     free(shown);
 }
 
-static int read_reports(struct hosts *hosts, struct client *client, enum ages ages,
-                        struct arena *arena, struct err *err)
+static int read_reports(struct hosts *hosts, struct client *client, struct arena *arena,
+                        struct err *err)
 {
     struct slice base = hosts->pointers.layout.base;
     struct slice prefix =
@@ -145,6 +122,7 @@ static int read_reports(struct hosts *hosts, struct client *client, enum ages ag
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     const Etcdserverpb__RangeResponse *page;
     struct pages pages;
+    json_t *stop_leases = json_object();
     size_t capacity = 0;
     int rc;
 
@@ -153,28 +131,32 @@ static int read_reports(struct hosts *hosts, struct client *client, enum ages ag
     pages_open(&pages, client, &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         hosts->revision = page->header != NULL ? page->header->revision : 0;
-        for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
             const Mvccpb__KeyValue *kv = page->kvs[i];
+            struct slice name =
+                slice_of(kv->key.data + prefix.len, kv->key.len - prefix.len);
+            struct host_info *info;
 
-            if (kv->key.len > prefix.len && kv->key.data[prefix.len] == '.') {
+            if (slice_starts_with(name, slice_str(HOSTS_STOP_LEASE))) {
+                json_object_set_new_nocheck(
+                    stop_leases, slice_text(name, arena) + strlen(HOSTS_STOP_LEASE),
+                    json_integer(kv->lease));
+            }
+            if (slice_starts_with(name, slice_str("."))) {
                 continue; /* rollout slots and other markers are not hosts */
             }
             hosts->items =
                 array_grow(hosts->items, hosts->n, &capacity, sizeof(*hosts->items));
-            read_report(&hosts->items[hosts->n], hosts,
-                        slice_of(kv->key.data + prefix.len, kv->key.len - prefix.len), kv,
-                        arena);
-            if (ages == AGES_ALL ||
-                (ages == AGES_OF_PROBLEMS && hosts->items[hosts->n].why.len > 0)) {
-                rc = read_age(&hosts->items[hosts->n], client, kv->lease, err);
-            }
-            hosts->n++;
-        }
-        if (rc != 0) {
-            break;
+            info = &hosts->items[hosts->n++];
+            *info = host_parse(name, slice_of(kv->value.data, kv->value.len),
+                               &hosts->pointers, arena);
+            info->rev = kv->mod_revision;
+            info->lease = kv->lease;
         }
     }
     pages_close(&pages);
+    match_stops(hosts, stop_leases);
+    json_decref(stop_leases);
     if (switching_denied(rc, client)) {
         explain_denial(prefix, err);
     }
@@ -188,7 +170,8 @@ static int read_all(struct hosts *hosts, struct client *client, const char *pref
 
     *hosts = (struct hosts){0};
     rc = release_pointers_read(&hosts->pointers, client, prefix, 0, arena, err);
-    rc = rc == 0 ? read_reports(hosts, client, ages, arena, err) : rc;
+    rc = rc == 0 ? read_reports(hosts, client, arena, err) : rc;
+    rc = rc == 0 ? read_ages(hosts, client, ages, err) : rc;
     if (rc != 0) {
         hosts_free(hosts);
     }
@@ -221,6 +204,7 @@ void hosts_warn_no_match(struct session *session, const char *prefix, const char
     struct suggestion near = {0};
     struct hosts hosts;
     struct err err;
+    size_t reporting = 0;
     bool matched = false;
 
     if (read_all(&hosts, session_client(session), prefix, AGES_NONE, &arena, &err) != 0) {
@@ -230,62 +214,29 @@ void hosts_warn_no_match(struct session *session, const char *prefix, const char
     for (size_t i = 0; i < hosts.n; i++) {
         const struct host *host = &hosts.items[i].host;
 
+        if (hosts.items[i].stopped) {
+            continue;
+        }
+        reporting++;
         matched = matched || host_rank(host, slice_str(who)) > 0;
         suggest_offer(&near, who, host->name);
         for (size_t k = 0; k < host->n_labels; k++) {
             suggest_offer(&near, who, host->labels[k]);
         }
     }
-    if (hosts.n > 0 && !matched) {
+    if (reporting > 0 && !matched) {
         char *name = near.best != NULL ? quote_unless_plain(slice_str(near.best)) : NULL;
 
         fprintf(stderr, "--to %s matches none of the %zu reporting hosts%s%s%s\n", who,
-                hosts.n, name != NULL ? "; did you mean " : "", name != NULL ? name : "",
-                name != NULL ? "?" : "");
+                reporting, name != NULL ? "; did you mean " : "",
+                name != NULL ? name : "", name != NULL ? "?" : "");
         free(name);
     }
     hosts_free(&hosts);
     arena_close(&arena);
 }
 
-/* ---- responses ---- */
-
-enum host_answer host_answer(const struct host_info *info)
-{
-    if (info->state == HOST_REFUSED && info->wanted.len == 0) {
-        return HOST_REJECTED; /* it cannot even read its pointer */
-    }
-    if (!slice_eq(info->wanted, info->assigned) || info->trying.len > 0) {
-        return HOST_PENDING; /* it has not seen or not finished the switch */
-    }
-    return info->state != HOST_RUNS                  ? HOST_REJECTED
-           : slice_eq(info->release, info->assigned) ? HOST_APPLIED
-                                                     : HOST_PENDING;
-}
-
-static bool has_installed(const struct host_info *info)
-{
-    return (info->trying.len > 0 && slice_eq(info->trying, info->assigned)) ||
-           host_answer(info) == HOST_APPLIED;
-}
-
-bool host_is_current(const struct host_info *info)
-{
-    return info->why.len == 0 && has_installed(info);
-}
-
-bool host_has_failed(const struct host_info *info)
-{
-    return (info->state == HOST_REFUSED || info->state == HOST_FAILED) &&
-           info->assigned.len > 0 && slice_eq(info->wanted, info->assigned);
-}
-
-bool host_needs_attention(const struct host_info *info)
-{
-    bool differs = info->why.len > 0 && !slice_eq(info->why, slice_str(HOST_WHY_SLOW));
-
-    return info->connected && (differs || !has_installed(info));
-}
+/* ---- descriptions ---- */
 
 /* "is trying v2 (ran v1) instead of v3; its command has been running ..." */
 static char *trial_text(const struct host_info *info, const char *assigned,
@@ -301,7 +252,7 @@ static char *trial_text(const struct host_info *info, const char *assigned,
     return text;
 }
 
-char *host_problem_text(const struct host_info *info)
+static char *unapplied_text(const struct host_info *info)
 {
     static const char *const formats[] = {
         [HOST_RUNS] = "has not applied %s yet%s%s",
@@ -326,17 +277,37 @@ char *host_problem_text(const struct host_info *info)
     return text;
 }
 
-char *host_warning_text(const struct host_info *info)
+/* Frees text. */
+static char *add_remark(char *text, const char **separator, const char *remark)
 {
-    char *release, *why, *text;
+    char *longer = mem_printf("%s%s%s", text, *separator, remark);
 
-    if (info->why.len == 0) {
-        return NULL;
+    *separator = "; ";
+    free(text);
+    return longer;
+}
+
+char *host_problem_text(const struct host_info *info)
+{
+    bool applied = host_answer(info) == HOST_APPLIED;
+    const char *separator = applied ? ", but " : "; ";
+    char *release = switching_id_text(info->release);
+    char *why = plain_text(info->why, WHY_SHOWN);
+    char *failures = mem_printf("its program has failed %" PRId64 " time%s recently",
+                                info->failures, info->failures == 1 ? "" : "s");
+    char *text = applied ? mem_printf("runs %s", release) : unapplied_text(info);
+
+    if (applied && *why != '\0') {
+        text = add_remark(text, &separator, why);
     }
-    release = switching_id_text(info->release);
-    why = plain_text(info->why, WHY_SHOWN);
-    text = mem_printf("runs %s, but %s", release, why);
+    if (info->failures > (info->state == HOST_FAILED ? 1 : 0)) {
+        text = add_remark(text, &separator, failures);
+    }
+    if (info->conflict) {
+        text = add_remark(text, &separator, HOST_WHY_CONFLICT);
+    }
     free(release);
     free(why);
+    free(failures);
     return text;
 }

@@ -2,26 +2,8 @@
 #ifndef KVD_CLI_RELEASE_HOSTS_H
 #define KVD_CLI_RELEASE_HOSTS_H
 
-#include "cli/files/hosts_report.h"
-#include "cli/files/pointers.h"
+#include "cli/release/verdict.h"
 #include "cli/session.h"
-
-struct host_info {
-    const char *name; /* for display: "web-1", or "web-1/app" for a lower layer */
-    struct host host;
-    struct slice release;                  /* ID of the running release; len 0: unknown */
-    struct slice wanted;                   /* assigned when it reported; len 0: unknown */
-    struct slice trying;                   /* on trial; len 0: none */
-    struct slice assigned;                 /* assigned now, by pointer */
-    const struct release_pointer *pointer; /* NULL: no pointer applies */
-    enum host_state state;
-    struct slice why;
-    bool confirms;    /* the report has a revision; see hosts_report.h */
-    int64_t revision; /* up to which it is confirmed; 0: unknown */
-    int64_t rev;      /* of the report */
-    int64_t age_ms;   /* since last seen; -1: the report has no lease */
-    bool connected;   /* seen within the last minute */
-};
 
 struct hosts {
     struct release_pointers pointers;
@@ -34,7 +16,8 @@ struct hosts {
 int hosts_read(struct hosts *hosts, struct client *client, const char *prefix,
                struct arena *arena, struct err *err);
 
-/* Like hosts_read, but faster: only a host that reports a reason can be `connected`. */
+/* Like hosts_read, but faster: a host that passes doctor without a remark has the age 0.
+ */
 int hosts_read_problems(struct hosts *hosts, struct client *client, const char *prefix,
                         struct arena *arena, struct err *err);
 void hosts_free(struct hosts *hosts);
@@ -42,27 +25,6 @@ void hosts_free(struct hosts *hosts);
 /* Warns on stderr if hosts report but none matches who, since no host would get the
  * release. */
 void hosts_warn_no_match(struct session *session, const char *prefix, const char *who);
-
-/* A host's response to its assigned release. */
-enum host_answer {
-    HOST_APPLIED,
-    HOST_PENDING,  /* no response yet */
-    HOST_REJECTED, /* it runs another release until the next switch */
-};
-
-enum host_answer host_answer(const struct host_info *info);
-
-/* Whether the host has installed its assigned release, perhaps on trial, and reports no
- * difference from its current rendering. */
-bool host_is_current(const struct host_info *info);
-
-/* Whether the host's last report, however old, is its own failure with the release that
- * is still assigned to it. */
-bool host_has_failed(const struct host_info *info);
-
-/* Whether the host makes kvctl release status fail. An unreachable one does not, nor one
- * whose command is merely slow. */
-bool host_needs_attention(const struct host_info *info);
 
 #define HOSTS_WAIT_HELP "wait until the hosts run the release; fail if one refuses it"
 
@@ -85,12 +47,9 @@ enum exit_code release_wait_withdrawn(struct session *session, const char *prefi
 enum exit_code release_wait_all(struct session *session, const char *prefix,
                                 int64_t until_ms, struct err *err);
 
-/* Describes a host's report: "refused v2: unknown directive (runs v1)". Allocated. */
+/* Describes a host's report: "refused v2: unknown directive (runs v1)", or "runs v2, but
+ * server.conf was edited there". Allocated. */
 char *host_problem_text(const struct host_info *info);
-
-/* Describes a host that applied the release: "runs v2, but server.conf was edited there".
- * Returns NULL if there is no problem. */
-char *host_warning_text(const struct host_info *info);
 
 #define HOSTS_AGE_MAX 24
 

@@ -41,10 +41,12 @@ struct tally {
     size_t done;
     size_t unconfirmed; /* of all, they report no revision */
     size_t unreachable;
-    bool mixed;                       /* some are assigned another release instead */
-    const struct host_info *rejected; /* a host that rejected it */
-    const struct host_info *pending;  /* a host whose files are not current */
-    const struct host_info *missing;  /* an unreachable host */
+    size_t stopped;
+    bool mixed;                        /* some are assigned another release instead */
+    const struct host_info *rejected;  /* a host that rejected it */
+    const struct host_info *pending;   /* a host whose files are not current */
+    const struct host_info *missing;   /* an unreachable or stopped host */
+    const struct host_info *restarted; /* a host that passes despite a failure */
 };
 
 /* Returns the pointer that assigns the step's release, or NULL if it has changed. */
@@ -62,8 +64,7 @@ static const struct release_pointer *pointer_of(const struct release_pointers *p
 /* A refusal from before `since` is ignored, because the host repeats it. */
 static bool has_rejected(const struct host_info *info, int64_t since)
 {
-    return host_answer(info) == HOST_REJECTED &&
-           info->state != HOST_WAITS && /* a waiting host is not the cause */
+    return host_rule(info)->wait == EFFECT_FAIL &&
            (info->revision > 0 ? info->revision >= since : info->rev > since);
 }
 
@@ -74,9 +75,9 @@ static bool has_applied(const struct wait *wait, const struct host_info *info,
 {
     if (info->confirms) {
         return info->revision >= since &&
-               (host_is_current(info) || info->revision >= wait->began_rev);
+               (info->why.len == 0 || info->revision >= wait->began_rev);
     }
-    return host_is_current(info) &&
+    return info->why.len == 0 &&
            (now_ms >= wait->noticed_ms || (wait->step != NULL && info->rev > since));
 }
 
@@ -88,14 +89,16 @@ static void count_host(struct wait *wait, const struct hosts *hosts,
 
     tally->all++;
     tally->unconfirmed += !info->confirms;
-    if (host_answer(info) == HOST_APPLIED &&
+    if (host_rule(info)->wait == EFFECT_PASS &&
         (json_object_get(wait->applied, info->name) != NULL ||
          has_applied(wait, info, since, now_ms))) {
         json_object_set_new_nocheck(wait->applied, info->name, json_true());
         tally->done++;
+        tally->restarted = info->failures > 0 ? info : tally->restarted;
     } else if (has_rejected(info, since)) {
         tally->rejected = info;
-    } else if (tally->pending == NULL || info->why.len >= tally->pending->why.len) {
+    } else if (tally->pending == NULL || !host_has_remark(tally->pending) ||
+               (host_has_remark(info) && info->why.len >= tally->pending->why.len)) {
         tally->pending = info; /* preferably one that says why */
     }
 }
@@ -129,11 +132,12 @@ static struct tally count(struct wait *wait, const struct hosts *hosts,
                                       !has_lost_pointer(wait, info))) {
             continue;
         }
-        if (info->connected) {
+        if (host_rule(info)->wait != EFFECT_SKIP) {
             tally.mixed |= pointer != NULL && !slice_eq(info->assigned, pointer->name.id);
             count_host(wait, hosts, info, now_ms, &tally);
         } else {
-            tally.unreachable++;
+            tally.unreachable += !info->stopped;
+            tally.stopped += info->stopped;
             tally.missing = info;
         }
     }
@@ -170,13 +174,11 @@ static void explain_refusal(const struct host_info *info, struct err *err)
 
 static char *pending_text(const struct host_info *info)
 {
-    if (info->why.len > 0 && host_answer(info) == HOST_APPLIED) {
-        return host_warning_text(info);
-    }
-    return info->why.len > 0 && (info->state == HOST_WAITS || info->trying.len > 0 ||
-                                 host_answer(info) == HOST_REJECTED)
-               ? host_problem_text(info)
-               : mem_strdup("has not applied it yet");
+    bool outdated = host_verdict(info) == VERDICT_PENDING && info->trying.len == 0 &&
+                    info->state != HOST_WAITS;
+
+    return host_has_remark(info) && !outdated ? host_problem_text(info)
+                                              : mem_strdup("has not applied it yet");
 }
 
 static void explain_late(const struct tally *tally, const char *id, struct err *err)
@@ -209,9 +211,20 @@ static void print_success(const struct wait *wait, const struct tally *tally,
     if (wait->step != NULL && tally->missing != NULL) {
         char *name = quote_unless_plain(slice_str(tally->missing->name));
 
-        fprintf(stderr, "warning: unreachable hosts were not counted: %s%s\n", name,
-                tally->unreachable > 1 ? " and others; see kvctl release status" : "");
+        fprintf(stderr, "warning: %s hosts were not counted: %s%s\n",
+                tally->stopped == 0 ? "unreachable" : "stopped or unreachable", name,
+                tally->unreachable + tally->stopped > 1
+                    ? " and others; see kvctl release status"
+                    : "");
         free(name);
+    }
+    if (wait->step != NULL && tally->restarted != NULL) {
+        char *name = quote_unless_plain(slice_str(tally->restarted->name));
+        char *text = host_problem_text(tally->restarted);
+
+        fprintf(stderr, "warning: %s %s\n", name, text);
+        free(name);
+        free(text);
     }
     if (wait->step == NULL && tally->unconfirmed > 0) {
         fprintf(stderr,

@@ -185,7 +185,7 @@ class Hosts(HostCase):
                  for name in ("run", "secret", "plain")]
         self.assertEqual(modes, [0o755, 0o600, 0o644])
 
-    def test_reports_list_the_live_hosts(self):
+    def test_reports_outlast_their_hosts(self):
         self.release("v1", "port=1\n")
         for name in ("web-1", "web-2"):
             self.host(name)
@@ -194,8 +194,7 @@ class Hosts(HostCase):
         self.hosts["web-1"].wait()
         self.hosts["web-2"].signal(signal.SIGKILL)
         self.hosts["web-2"].process.wait()
-        reports = self.out("get", "--prefix", self.prefix + ".hosts/", "--keys-only")
-        self.assertEqual(reports.split(), [self.prefix + ".hosts/web-2"])
+        self.assertEqual([self.report(name)["state"] for name in self.hosts], ["stopped", "runs"])
         key = (self.prefix + ".hosts/web-2").encode()
         before = self.client.get(key)
         self.host("web-2")

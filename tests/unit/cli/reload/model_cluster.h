@@ -53,7 +53,7 @@ static struct {
     int64_t renewed_ms; /* the lease of the reports */
     int64_t muted_ms;   /* when the host last had a reason not to report */
     bool inherited;     /* the report is that of an earlier run */
-    struct fake_lease leases[2 * HOSTS];
+    struct fake_lease leases[4 * HOSTS];
     struct kvd_lock locks[HOSTS];
     int64_t n_tickets;
     void (*meanwhile)(void); /* may change the store during a read */

@@ -147,8 +147,10 @@ static struct standing status_of_host(void)
             if (strcmp(info->host.name, here()->name) == 0) {
                 standing.reachable |= info->connected;
                 standing.has_reason |= info->why.len > 0;
-                standing.fails |= host_needs_attention(info) ||
-                                  (!info->connected && host_has_failed(info));
+                standing.fails |=
+                    host_rule(info)->status == EFFECT_FAIL ||
+                    host_verdict(info) == VERDICT_AWAY_FAILED ||
+                    (info->stopped && host_last_verdict(info) == VERDICT_REJECTED);
                 standing.failed |=
                     info->state == HOST_FAILED || info->state == HOST_REFUSED;
                 standing.halted |= info->state == HOST_WAITS;

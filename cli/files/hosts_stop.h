@@ -1,0 +1,27 @@
+/* The record of a clean stop, which replaces a host's report (hosts_report.h):
+ *
+ *     <prefix>.hosts/NAME          {"state":"stopped","labels":[],"last":REPORT}
+ *     <prefix>.hosts/.lease/NAME   empty, with a one-week lease
+ *
+ * The record has no lease of its own, because kvctl 0.6.0 waits for every host with a
+ * fresh one. It is valid only while the second key exists. */
+#ifndef KVD_CLI_FILES_HOSTS_STOP_H
+#define KVD_CLI_FILES_HOSTS_STOP_H
+
+#include <jansson.h>
+
+#include "cli/lib/kvd.h"
+
+#define HOSTS_STOP_LEASE ".lease/"
+
+/* Returns the allocated record for a host's last report. */
+char *hosts_stop_record(const char *report);
+
+/* Returns the last report in a record, or NULL if value is not a record. */
+const json_t *hosts_stop_last_report(const json_t *value);
+
+/* Deletes the expired records in a folder such as "/app.hosts/". Readers ignore them, so
+ * a failure leaves them to the next caller. */
+void hosts_stop_prune(struct kvd_client *client, const char *folder);
+
+#endif

@@ -1,0 +1,115 @@
+#!/usr/bin/python3
+"""What kvctl reports about stopped hosts, shared names and crash loops, and where rollbacks go.
+
+Environment: as for test_hosts.py. The last line is "N passed, N failed".
+"""
+
+import json
+import signal
+
+from support import cli as kvctl
+from cluster import eventually
+from support.cli import OK, run
+from support.cli_hosts import HOST, RolloutCase
+
+
+class VerdictCase(RolloutCase):
+    def verdicts(self, prefix=None):
+        status = run(["release", "status", prefix or self.prefix, "-w", "json"])
+        return {host["name"]: host["verdict"] for host in json.loads(status.stdout)["hosts"]}
+
+    def stored(self, name):
+        return self.client.get((self.prefix + ".hosts/" + name).encode())
+
+    def put_report(self, name, release, wanted, state, **more):
+        lease = self.out("lease", "grant", "600").split()[1]
+        self.addCleanup(run, ["lease", "revoke", lease])
+        self.out("put", self.prefix + ".hosts/" + name, "--lease", lease,
+                 json.dumps(dict(release=release, wanted=wanted, state=state, **more)))
+
+
+class Reports(VerdictCase):
+    def test_a_stopped_host_is_listed_and_holds_nothing_up(self):
+        self.running_host()
+        self.host("web-2")
+        self.runs("web-2", "v1")
+        self.stop_host("web-2")
+        for name in ("v2", "v3"):
+            result = self.release(name, "port=%s\n" % name, "--wait", "30s")
+            self.assertEqual(result.returncode, OK)
+            self.assertIn(b"not counted: web-2", result.stderr)
+        self.assertRegex(self.status(), r"web-2  stopped for \d+s; .* \(runs v1\)")
+        self.out("release", "status", self.prefix, "--wait", "30s")
+        self.out("release", "delete", self.prefix, "v1")
+
+        self.host("web-2")
+        self.runs("web-2", "v3")
+        eventually("the lease of the stop ends", lambda: not self.stored(".lease/web-2"))
+        self.stop_host("web-2")
+        self.assertEqual(self.verdicts(), {"web-1": "applied", "web-2": "stopped"})
+        self.out("del", self.prefix + ".hosts/web-2")
+        self.assertEqual(self.verdicts(), {"web-1": "applied"})
+
+    def test_a_stop_expires_with_its_lease(self):
+        self.release("v1", "port=1\n")
+        for name in ("web-1", "web-2"):
+            self.host(name)
+            self.runs(name, "v1")
+            self.stop_host(name)
+        lease = "%x" % self.stored(".lease/web-2").lease
+        self.assertIn("TTL(604800s)", self.out("lease", "timetolive", lease))
+        self.out("lease", "revoke", lease)
+        self.assertEqual(self.verdicts(), {"web-1": "stopped"})
+        self.host("web-3")
+        eventually("a new host prunes the record", lambda: not self.stored("web-2"))
+        self.assertEqual(self.verdicts()["web-1"], "stopped")
+
+    def test_a_stopped_host_leaves_a_layer_that_it_drops(self):
+        top = self.prefix + "-top"
+        self.release("v1", "port=1\n")
+        self.out("import", self.path("conf"), "--prefix", top, "--release-id", "t1")
+        self.host("web-1", "--prefix", top)
+        self.runs("web-1" + top, "v1")
+        self.stop_host("web-1")
+        self.assertEqual(self.verdicts(), {"web-1" + top: "stopped"})
+        base, self.prefix = self.prefix, top
+        self.host("web-1", "--yes")
+        eventually("the layer forgets it", lambda: self.verdicts(base) == {})
+
+    def test_a_shared_name_is_a_conflict_until_one_host_stops(self):
+        self.running_host()
+        version = self.stored("web-1").version
+        self.host("twin", "--name", "web-1")
+        eventually("the twin reports", lambda: self.stored("web-1").version > version)
+        self.release("v2", "port=2\n")
+        for host in self.hosts.values():
+            host.wait_error("Another process")
+        self.reports("web-1", release="v2", conflict=True)
+        self.assertIn("its name conflicts", self.status(HOST))
+        self.fails(HOST, "its name conflicts", "release", "status", self.prefix, "--wait", "300ms")
+        self.stop_host("twin")
+        eventually("the conflict ends", lambda: self.verdicts() == {"web-1": "applied"}, pause=0.5)
+
+    def test_a_restart_after_a_kill_is_no_conflict(self):
+        self.running_host().signal(signal.SIGKILL)
+        self.hosts["web-1"].process.wait()
+        self.host("web-1")
+        self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
+        self.assertEqual(self.verdicts(), {"web-1": "applied"})
+
+    def test_every_command_sees_failures(self):
+        self.release("v1", "port=1\n")
+        for failures, code in ((1, OK), (2, HOST)):
+            self.put_report("web-1", "v1", "v1", "runs", failures=failures, revision=2 ** 62)
+            remark = "runs v1, but its program has failed %d time" % failures
+            for command in (["status", self.prefix], ["status", self.prefix, "--wait", "200ms"],
+                            ["switch", self.prefix, "v1", "--wait", "200ms"]):
+                result = self.expect(code, "release", *command)
+                self.assertIn(remark, (result.stdout + result.stderr).decode())
+            doctor = json.loads(run(["doctor", "-w", "json"]).stdout)
+            self.assertIn(remark, str(doctor))
+            self.assertEqual(remark in str(doctor.get("warnings")), code == OK)
+
+
+if __name__ == "__main__":
+    kvctl.main(own_server=True)
