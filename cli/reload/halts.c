@@ -7,56 +7,62 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cli/files/json_text.h"
 #include "cli/reload/halt_marker.h"
+#include "cli/reload/rollout_parts.h"
 
-#define ID_CHARS 16
+/* A change with the hashes of its version. Zeroed: there is none. */
+struct described {
+    struct rollout_inputs version;
+    struct halt_change change;
+};
 
-/* The fields are changes as in halt_marker.h, with the two hashes of their version. */
 struct halts {
     struct halt_marker marker;
-    json_t *offered;  /* last */
-    json_t *assigned; /* the last one offered with its layers */
-    json_t *installed;
-    json_t *proven;    /* the last one that has settled */
-    json_t *failed[2]; /* in a check and in a trial; not published yet */
+    struct described offered;  /* last */
+    struct described assigned; /* the last one offered with its layers */
+    struct described installed;
+    struct halt_ids proven_keys; /* of the last one that has settled */
+    struct described failed[2];  /* in a check and in a trial; not published yet */
     char why[2][ERR_TEXT_MAX];
     struct rollout_failure early; /* of a trial that began before any offer of it */
     bool succeeded;               /* `assigned` has settled */
     bool listed;                  /* the marker may name this host */
 };
 
-static void keep(json_t **field, json_t *change)
+static void forget(struct described *field)
 {
-    json_incref(change);
-    json_decref(*field);
-    *field = change;
+    free(field->change.cause);
+    *field = (struct described){0};
 }
 
-static bool has_inputs(const json_t *change, const char *switches, const char *content)
+static void keep(struct described *field, const struct described *described)
 {
-    return change != NULL &&
-           strcmp(json_string_value(json_object_get(change, "switches")), switches) ==
-               0 &&
-           strcmp(json_string_value(json_object_get(change, "content")), content) == 0;
+    free(field->change.cause);
+    *field = *described;
+    field->change.cause = mem_strdup(described->change.cause);
+}
+
+static bool has_inputs(const struct described *described, const char *switches,
+                       const char *content)
+{
+    return described->change.cause != NULL &&
+           strcmp(described->version.switches, switches) == 0 &&
+           strcmp(described->version.content, content) == 0;
 }
 
 /* ---- describing a change ---- */
 
-struct id {
-    char text[RELEASE_SUM_TEXT];
-};
-
-static struct id finish_id(struct release_sum *sum)
+static struct halt_id finish_id(struct release_sum *sum)
 {
-    struct id id;
+    char text[RELEASE_SUM_TEXT];
+    struct halt_id id = {""};
 
-    release_sum_end(sum, id.text);
-    id.text[ID_CHARS] = '\0';
+    release_sum_end(sum, text);
+    memcpy(id.text, text, HALT_ID_CHARS);
     return id;
 }
 
-static struct id id_of(struct slice name, int64_t rev, size_t n)
+static struct halt_id id_of(struct slice name, int64_t rev, size_t n)
 {
     char numbers[48];
     struct release_sum sum;
@@ -67,16 +73,23 @@ static struct id id_of(struct slice name, int64_t rev, size_t n)
     return finish_id(&sum);
 }
 
-static void add_key(const struct halts *halts, json_t *change, struct id id)
+static void add_input(struct halt_change *change, enum halt_kind kind, struct halt_id id,
+                      bool is_new)
 {
-    bool is_new =
-        json_object_get(json_object_get(halts->proven, "keys"), id.text) == NULL;
-
-    json_object_set_new(json_object_get(change, "keys"), id.text, json_boolean(is_new));
+    halt_ids_add(&change->inputs[kind], id);
+    if (is_new) {
+        halt_ids_add(&change->new_inputs[kind], id);
+    }
 }
 
-static void add_layer(const struct halts *halts, json_t *change, const struct export *ex,
-                      const struct config_version *proven)
+static void add_key(const struct halts *halts, struct halt_change *change,
+                    struct halt_id id)
+{
+    add_input(change, HALT_KEYS, id, !halt_ids_have(&halts->proven_keys, id));
+}
+
+static void add_layer(const struct halts *halts, struct halt_change *change,
+                      const struct export *ex, const struct config_version *proven)
 {
     char base[sizeof(proven->layers[0].base)];
 
@@ -85,13 +98,12 @@ static void add_layer(const struct halts *halts, json_t *change, const struct ex
         return;
     }
     snprintf(base, sizeof(base), "%.*s", (int)ex->base.len, (const char *)ex->base.ptr);
-    json_object_set_new(json_object_get(change, "pointers"),
-                        id_of(ex->layout.base, 0, 0).text, json_integer(ex->switch_rev));
-    json_object_set_new(json_object_get(change, "releases"), id_of(ex->base, 0, 0).text,
-                        json_boolean(config_layer_of(proven, base) == NULL));
+    halt_pointers_add(&change->pointers, id_of(ex->layout.base, 0, 0), ex->switch_rev);
+    add_input(change, HALT_RELEASES, id_of(ex->base, 0, 0),
+              config_layer_of(proven, base) == NULL);
 }
 
-static void add_values(const struct halts *halts, json_t *change,
+static void add_values(const struct halts *halts, struct halt_change *change,
                        const struct filter *filter)
 {
     size_t n;
@@ -109,25 +121,20 @@ static void add_values(const struct halts *halts, json_t *change,
     }
 }
 
-/* The text by which kvctl 0.5.0 identifies a candidate. */
-static void add_cause(json_t *change, const struct layers *layers,
-                      const struct filter *filter)
+/* Returns the allocated text by which kvctl 0.5.0 identifies a candidate. */
+static char *cause_of(const struct layers *layers, const struct filter *filter)
 {
-    char *switches = config_switches(layers);
+    char *switches = layers != NULL ? config_switches(layers) : NULL;
     char values[RELEASE_SUM_TEXT];
     char *cause;
 
-    if (switches == NULL) {
-        return;
+    if (switches == NULL || filter == NULL) {
+        return switches != NULL ? switches : mem_strdup("");
     }
-    if (filter != NULL) {
-        filter_sum_values(filter, values);
-    }
-    cause = filter != NULL ? mem_printf("%svalues %s\n", switches, values)
-                           : mem_strdup(switches);
-    json_object_set_new(change, "cause", json_text_new(slice_str(cause)));
-    free(cause);
+    filter_sum_values(filter, values);
+    cause = mem_printf("%svalues %s\n", switches, values);
     free(switches);
+    return cause;
 }
 
 /* ---- outcomes ---- */
@@ -145,48 +152,47 @@ void halts_offer(struct halts *halts, const struct config_version *version,
                  const struct layers *layers, const struct filter *filter,
                  const struct config_version *proven)
 {
-    json_t *change = json_pack("{s:o,s:o,s:{},s:{},s:{}}", "switches",
-                               json_text_new(slice_str(version->switches)), "content",
-                               json_text_new(slice_str(version->content)), "pointers",
-                               "releases", "keys");
+    struct halt_change *change = &halts->offered.change;
 
-    json_object_set_new(change, "revision", json_integer(version->revision));
-    if (layers != NULL) {
-        for (size_t i = 0; i < layers->n; i++) {
-            add_layer(halts, change, &layers->items[i], proven);
-        }
-        add_cause(change, layers, filter);
-        keep(&halts->assigned, change);
-        halts->succeeded = false;
-    } else if (halts->assigned != NULL) { /* a switch ends this halt like any other */
-        json_object_set(change, "pointers", json_object_get(halts->assigned, "pointers"));
+    forget(&halts->offered);
+    halts->offered.version = inputs_of(version);
+    change->cause = cause_of(layers, filter);
+    change->revision = version->revision;
+    for (size_t i = 0; layers != NULL && i < layers->n; i++) {
+        add_layer(halts, change, &layers->items[i], proven);
     }
     if (filter != NULL) {
         add_values(halts, change, filter);
     }
-    keep(&halts->offered, change);
-    if (has_inputs(change, halts->early.inputs.switches, halts->early.inputs.content)) {
+    if (layers != NULL) {
+        keep(&halts->assigned, &halts->offered);
+        halts->succeeded = false;
+    } else { /* a switch ends this halt like any other */
+        change->pointers = halts->assigned.change.pointers;
+    }
+    if (has_inputs(&halts->offered, halts->early.inputs.switches,
+                   halts->early.inputs.content)) {
         halts_fail(halts, &halts->early);
         halts->early = (struct rollout_failure){0};
     }
-    json_decref(change);
 }
 
 void halts_observe(struct halts *halts, const struct config_version *now, bool settled)
 {
-    if (has_inputs(halts->offered, now->switches, now->content)) {
-        keep(&halts->installed, halts->offered);
+    if (has_inputs(&halts->offered, now->switches, now->content)) {
+        keep(&halts->installed, &halts->offered);
     }
-    if (settled && has_inputs(halts->installed, now->switches, now->content)) {
-        keep(&halts->proven, halts->installed);
+    if (settled && has_inputs(&halts->installed, now->switches, now->content)) {
+        halts->proven_keys = halts->installed.change.inputs[HALT_KEYS];
     }
     halts->succeeded =
-        settled && has_inputs(halts->assigned, now->switches, now->content);
+        settled && has_inputs(&halts->assigned, now->switches, now->content);
 }
 
 void halts_fail(struct halts *halts, const struct rollout_failure *failure)
 {
-    json_t *recent[] = {halts->offered, halts->assigned, halts->installed};
+    const struct described *recent[] = {&halts->offered, &halts->assigned,
+                                        &halts->installed};
 
     for (size_t i = 0; i < ARRAY_LEN(recent) && failure->why[0] != '\0'; i++) {
         if (has_inputs(recent[i], failure->inputs.switches, failure->inputs.content)) {
@@ -205,15 +211,15 @@ void halts_fail(struct halts *halts, const struct rollout_failure *failure)
 static int publish_failures(struct halts *halts, struct err *err)
 {
     for (size_t i = 0; i < ARRAY_LEN(halts->failed); i++) {
-        if (json_object_size(json_object_get(halts->failed[i], "pointers")) == 0) {
+        if (halts->failed[i].change.pointers.n == 0) {
             continue;
         }
         halts->listed = true;
-        if (halt_marker_add(&halts->marker, halts->failed[i], i == 1, halts->why[i],
-                            err) == ERR_NETWORK) {
+        if (halt_marker_add(&halts->marker, &halts->failed[i].change, i == 1,
+                            halts->why[i], err) == ERR_NETWORK) {
             return ERR_NETWORK;
         }
-        keep(&halts->failed[i], NULL);
+        forget(&halts->failed[i]);
     }
     return 0;
 }
@@ -224,7 +230,7 @@ int halts_publish(struct halts *halts, struct err *err)
     int rc = publish_failures(halts, &why);
 
     if (rc == 0 && halts->succeeded && halts->listed) {
-        rc = halt_marker_remove(&halts->marker, halts->assigned, &why);
+        rc = halt_marker_remove(&halts->marker, &halts->assigned.change, &why);
         halts->listed = rc != 0;
     }
     if (rc != ERR_NETWORK) {
@@ -237,7 +243,7 @@ int halts_publish(struct halts *halts, struct err *err)
 int halts_admit(struct halts *halts, struct err *err)
 {
     halts->listed = true;
-    return halt_marker_admit(&halts->marker, halts->offered, err);
+    return halt_marker_admit(&halts->marker, &halts->offered.change, err);
 }
 
 void halts_close(struct halts *halts)
@@ -245,11 +251,10 @@ void halts_close(struct halts *halts)
     struct err ignored;
 
     publish_failures(halts, &ignored);
-    json_decref(halts->offered);
-    json_decref(halts->assigned);
-    json_decref(halts->installed);
-    json_decref(halts->proven);
-    json_decref(halts->failed[0]);
-    json_decref(halts->failed[1]);
+    forget(&halts->offered);
+    forget(&halts->assigned);
+    forget(&halts->installed);
+    forget(&halts->failed[0]);
+    forget(&halts->failed[1]);
     free(halts);
 }
