@@ -50,7 +50,8 @@ static void log_fall_back(const struct reload *r, const struct rollout_event *ca
 {
     const struct config_install *copy = r->restored ? &r->backup : &r->install;
     char age[HOSTS_AGE_MAX];
-    const char *why = cause->kind == ROLLOUT_PASSED ? r->state.failure.why : cause->why;
+    const char *why =
+        cause->kind == ROLLOUT_PASSED ? r->state.verdicts.latest.why : cause->why;
     int64_t age_ms = 0;
 
     config_install_has_copy(copy, &age_ms);
@@ -58,21 +59,21 @@ static void log_fall_back(const struct reload *r, const struct rollout_event *ca
     fprintf(stderr, "Starting with the files in %s%s, %s old: %s%s\n", copy->swap.folder,
             r->restored ? "" : " from an earlier run", age,
             why != NULL ? "" : "the current release has failed on this host: ",
-            why != NULL ? why : r->state.wanted.why);
+            why != NULL ? why : r->state.verdicts.wanted.why);
 }
 
 static void log_rejection(struct reload *r, const struct rollout_event *cause)
 {
     const struct rollout *state = &r->state;
 
-    if (state->phase != PHASE_IDLE) {
+    if (state->trial.phase != PHASE_IDLE) {
         log_versions(cause->kind == ROLLOUT_HALTED ? "Skipped %s, keeping %s: %s\n"
                                                    : "Refused %s, keeping %s: %s\n",
-                     &state->next, &state->now, state->failure.why);
+                     &state->candidate.version, &state->now, state->verdicts.latest.why);
     } else {
-        char *name = config_name(&state->next, &state->now);
+        char *name = config_name(&state->candidate.version, &state->now);
 
-        err_set(r->err, ERR_REFUSED, "refused %s: %s", name, state->failure.why);
+        err_set(r->err, ERR_REFUSED, "refused %s: %s", name, state->verdicts.latest.why);
         free(name);
     }
 }
@@ -115,12 +116,13 @@ static void note_replaced(struct reload *r)
 static int install(struct reload *r, struct err *err)
 {
     const struct rollout *state = &r->state;
-    int rc = config_install_commit(&r->install, &state->next, state->now.known, err);
+    int rc = config_install_commit(&r->install, &state->candidate.version,
+                                   state->now.known, err);
 
     if (rc == 0) {
-        log_configuration(state->phase != PHASE_IDLE ? "New configuration"
-                                                     : "Configuration",
-                          &state->next);
+        log_configuration(state->trial.phase != PHASE_IDLE ? "New configuration"
+                                                           : "Configuration",
+                          &state->candidate.version);
         note_replaced(r);
         r->read_error = (struct err){0};
     }
@@ -181,7 +183,7 @@ struct rollout_event actions_verify(struct reload *r, const char *path, bool exa
     shown = path != NULL && *path != '\0' && !added
                 ? plain_text(slice_str(path), PATH_SHOWN)
                 : mem_strdup("a file");
-    if (!r->state.edited && path != NULL) {
+    if (!r->state.directory.edited && path != NULL) {
         fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
                 shown, folder);
     }
@@ -223,14 +225,14 @@ static struct rollout_event start_check(struct reload *r, struct err *why)
     const struct rollout *state = &r->state;
     int rc;
 
-    if (state->check == CHECK_OF_STAGED &&
-        released_files_add(&r->released, r->install.swap.next, &state->next, &state->now,
-                           &state->good, why) != 0) {
+    if (state->candidate.state == CANDIDATE_CHECKING &&
+        released_files_add(&r->released, r->install.swap.next, &state->candidate.version,
+                           &state->now, &state->good, why) != 0) {
         return failure(ROLLOUT_UNFIT, why, EXIT_ERROR);
     }
-    if (state->check != CHECK_OF_STAGED) {
+    if (state->candidate.state != CANDIDATE_CHECKING) {
         fputs(
-            state->check == CHECK_OF_REPLACED
+            state->candidate.state == CANDIDATE_CHECKING_REPLACED
                 ? "The check rejected a rollback; checking the installed files.\n"
                 : "The check rejected the installed files too; checking the rollback in "
                   "their place.\n",
@@ -266,10 +268,10 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         failures_save(r->options, &r->state);
         break;
     case ROLLOUT_ADOPT:
-        if (r->state.stale && r->state.program == PROGRAM_DOWN) {
+        if (r->state.program.stale && r->state.program.state == PROGRAM_DOWN) {
             log_configuration("Configuration", &r->state.now);
         }
-        return save(r, r->state.phase == PHASE_SETTLED);
+        return save(r, r->state.trial.phase == PHASE_SETTLED);
     case ROLLOUT_SETTLE:
         return settle(r);
     case ROLLOUT_SAVE:

@@ -20,11 +20,11 @@ static void load_pardoned(const struct reload_options *options, struct rollout *
     char *path = path_of(options, ".retried");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
 
-    for (size_t i = 0; file != NULL && i < ARRAY_LEN(state->pardoned); i++) {
+    for (size_t i = 0; file != NULL && i < ARRAY_LEN(state->verdicts.pardoned); i++) {
         struct rollout_inputs inputs;
 
         if (fscanf(file, "%64s %64s", inputs.switches, inputs.content) == 2) {
-            state->pardoned[i] = inputs;
+            state->verdicts.pardoned[i] = inputs;
         }
     }
     if (file != NULL) {
@@ -35,7 +35,8 @@ static void load_pardoned(const struct reload_options *options, struct rollout *
 
 void failures_load(const struct reload_options *options, struct rollout *state)
 {
-    struct rollout_verdict *verdicts[] = {&state->wanted, &state->other};
+    struct rollout_verdict *verdicts[] = {&state->verdicts.wanted,
+                                          &state->verdicts.other};
     char *path = path_of(options, ".failed");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
 
@@ -78,9 +79,9 @@ static void save(const struct reload_options *options, const char *suffix, char 
 
 void failures_save(const struct reload_options *options, const struct rollout *state)
 {
-    const struct rollout_inputs *pardoned = state->pardoned;
-    char *wanted = line_of(&state->wanted);
-    char *other = line_of(&state->other);
+    const struct rollout_inputs *pardoned = state->verdicts.pardoned;
+    char *wanted = line_of(&state->verdicts.wanted);
+    char *other = line_of(&state->verdicts.other);
 
     if (pardoned[0].content[0] != '\0' || pardoned[1].content[0] != '\0') {
         save(options, ".retried",

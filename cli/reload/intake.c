@@ -657,16 +657,16 @@ void intake_answer(struct intake *intake, enum rollout_action action,
 {
     config_follow_in_place(intake->follow, &state->now);
     pthread_mutex_lock(&intake->mutex);
-    if (intake->holds && !state->holds) {
+    if (intake->holds && !state->slot.held) {
         pthread_cond_broadcast(&intake->changed);
     }
     intake->now = state->now;
     intake->good = state->good;
-    intake->started = state->phase != PHASE_IDLE;
-    intake->holds = state->holds;
-    intake->settled = state->phase == PHASE_SETTLED;
+    intake->started = state->trial.phase != PHASE_IDLE;
+    intake->holds = state->slot.held;
+    intake->settled = state->trial.phase == PHASE_SETTLED;
     if (action == ROLLOUT_HALT) {
-        intake->failures[state->failure.trial] = state->failure;
+        intake->failures[state->verdicts.latest.trial] = state->verdicts.latest;
     } else if (action == ROLLOUT_REREAD) {
         config_follow_again(intake->follow, CHANGE_NONE);
     } else if (action != ROLLOUT_WAIT) {

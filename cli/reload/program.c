@@ -76,11 +76,12 @@ int program_start_check(struct reload *r, struct err *err)
 {
     const struct reload_options *options = r->options;
     struct variables env;
-    bool replaced = r->state.check == CHECK_OF_REPLACED;
-    const char *folder =
-        r->state.check == CHECK_OF_STAGED ? r->install.swap.next : r->install.swap.folder;
-    int rc =
-        read_environment(r, replaced ? &r->state.now : &r->state.next, folder, &env, err);
+    bool replaced = r->state.candidate.state == CANDIDATE_CHECKING_REPLACED;
+    const char *folder = r->state.candidate.state == CANDIDATE_CHECKING
+                             ? r->install.swap.next
+                             : r->install.swap.folder;
+    int rc = read_environment(r, replaced ? &r->state.now : &r->state.candidate.version,
+                              folder, &env, err);
 
     if (rc == 0 && options->check != NULL) {
         char *output =

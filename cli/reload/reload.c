@@ -44,7 +44,7 @@ static void poll_program(struct reload *r)
     enum child_state state = r->child.pid != 0 ? child_check(&r->child) : CHILD_RUNS;
     char why[ERR_TEXT_MAX];
 
-    if (state == CHILD_DRAINING && r->options->each && r->state.shutdown_signal == 0) {
+    if (state == CHILD_DRAINING && r->options->each && r->state.shutdown.signal == 0) {
         child_abandon(&r->child); /* such a command may leave processes on purpose */
         state = CHILD_ENDED;
     }
@@ -88,7 +88,7 @@ static void verify_before_switch(struct reload *r, const struct config_version *
 
     if (r->state.rules.files && now->verified &&
         strcmp(found->switches, now->switches) != 0 &&
-        strcmp(found->switches, r->state.wanted.version.switches) != 0) {
+        strcmp(found->switches, r->state.verdicts.wanted.version.switches) != 0) {
         actions_run(r, actions_verify(r, NULL, true, &why));
     }
 }
@@ -97,7 +97,7 @@ static void poll_intake(struct reload *r)
 {
     struct rollout_event event;
     struct err why = {0};
-    bool started = r->state.phase != PHASE_IDLE;
+    bool started = r->state.trial.phase != PHASE_IDLE;
     bool unreadable;
 
     if (!intake_take(r->intake, &event, &why)) {
@@ -109,7 +109,7 @@ static void poll_intake(struct reload *r)
     unreadable = event.kind == ROLLOUT_UNREADABLE || event.kind == ROLLOUT_DAMAGED ||
                  event.kind == ROLLOUT_UNREACHABLE;
     actions_run(r, event);
-    if (unreadable && r->state.phase == PHASE_IDLE) {
+    if (unreadable && r->state.trial.phase == PHASE_IDLE) {
         *r->err = why;
     } else if (unreadable) {
         if (started && strcmp(why.text, r->read_error.text) != 0) {
@@ -117,8 +117,9 @@ static void poll_intake(struct reload *r)
         }
         r->read_error = why;
     } else if (r->read_error.code != 0 && event.kind != ROLLOUT_RESUMED &&
-               !r->state.refresh && r->state.candidate == CANDIDATE_NONE) {
-        if (r->state.wanted.state == HOST_RUNS) {
+               r->state.candidate.origin != ORIGIN_REFRESH &&
+               r->state.candidate.state == CANDIDATE_NONE) {
+        if (r->state.verdicts.wanted.state == HOST_RUNS) {
             fputs("The configuration is readable again and is the same as before.\n",
                   stderr);
         }
@@ -232,7 +233,7 @@ static void load_state(struct reload *r)
                                             .grace_ms = options->grace_ms};
     r->state.now = r->install.now;
     r->state.good = r->install.last;
-    r->state.good_proven = r->install.now.known;
+    r->state.trial.good_proven = r->install.now.known;
     list_files(r, &r->state.now, r->install.swap.folder);
     list_files(r, &r->state.good, r->install.swap.last);
     failures_load(options, &r->state);
@@ -263,10 +264,10 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
         local_edits_reset(r->edits);
         run_loop(r);
         failures_end_trial(options, &r->trial);
-        code = (enum exit_code)r->state.exit_code;
+        code = (enum exit_code)r->state.shutdown.exit_code;
     }
     intake_close(r->intake);
-    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown_signal != 0);
+    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown.signal != 0);
     local_edits_close(r->edits);
     released_files_close(&r->released);
     return code;

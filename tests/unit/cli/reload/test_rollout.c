@@ -223,7 +223,7 @@ static void settle(void)
 static enum rollout_event_kind start(void)
 {
     REQUIRE(!w.alive && !w.leftovers && w.folder.release != 0);
-    w.recovering = machine.phase == PHASE_RECOVERY;
+    w.recovering = machine.trial.phase == PHASE_RECOVERY;
     REQUIRE(!w.recovering || (w.rules.each && w.code != 0));
     w.exits_ms = NEVER;
     w.stopped = false;
@@ -246,7 +246,7 @@ static void stop(int64_t within_ms)
 /* The intake thread releases the slot when it has no candidate and no trial keeps it. */
 static void release_slot(void)
 {
-    if (w.has_slot && w.offer.release == 0 && !machine.holds) {
+    if (w.has_slot && w.offer.release == 0 && !machine.slot.held) {
         REQUIRE(!w.slot_trial);
         w.has_slot = false;
     }
@@ -266,15 +266,15 @@ static enum rollout_event_kind perform(enum rollout_action action)
     } else if (action == ROLLOUT_SETTLE) {
         settle();
     } else if (action == ROLLOUT_REMEMBER) {
-        w.saved[0] = machine.wanted;
-        w.saved[1] = machine.other;
+        w.saved[0] = machine.verdicts.wanted;
+        w.saved[1] = machine.verdicts.other;
     } else if (action == ROLLOUT_ADOPT) {
         REQUIRE(same(w.offer, w.folder));
         w.folder = w.offer;
     } else if (action == ROLLOUT_FINISH) {
         w.offer.release = 0;
     } else if (action == ROLLOUT_HALT) {
-        w.slot_trial &= !machine.failure.trial;
+        w.slot_trial &= !machine.verdicts.latest.trial;
     } else if (action == ROLLOUT_STAGE || action == ROLLOUT_CHECK ||
                action == ROLLOUT_QUEUE) {
         w.task = action;
@@ -300,7 +300,7 @@ static void check_report(void)
     bool down = !w.alive && !w.leftovers &&
                 (!w.rules.each || w.code != 0 || w.folder.release == 0);
 
-    if (!rollout_status(&machine, &status) || machine.shutdown_signal != 0) {
+    if (!rollout_status(&machine, &status) || machine.shutdown.signal != 0) {
         return;
     }
     if (down || w.recovering) {
@@ -321,7 +321,7 @@ static void check_exit(void)
 
     REQUIRE(!w.alive && !w.leftovers);
     REQUIRE(w.may_exit || !has_copy);
-    w.offered_failed &= machine.shutdown_signal != 0 || w.settled_ms > w.seen_ms;
+    w.offered_failed &= machine.shutdown.signal != 0 || w.settled_ms > w.seen_ms;
 }
 
 static void send(enum rollout_event_kind kind, int code)
@@ -373,12 +373,12 @@ static void boot(bool wipe)
     describe(&machine.good, w.old, true);
     machine.now.settled = same(w.folder, w.known_good);
     machine.good.settled = same(w.old, w.known_good);
-    machine.good_proven = machine.now.known;
+    machine.trial.good_proven = machine.now.known;
     if (w.saved[0].state == HOST_FAILED) {
-        machine.wanted = w.saved[0];
+        machine.verdicts.wanted = w.saved[0];
     }
     if (w.saved[1].state == HOST_FAILED) {
-        machine.other = w.saved[1];
+        machine.verdicts.other = w.saved[1];
     }
     w.alive = w.leftovers = w.has_slot = w.slot_trial = w.has_read = false;
     w.exited = w.may_exit = w.started = w.has_settled = w.reverted = w.recovering = false;
@@ -395,7 +395,7 @@ static void run_program(void)
         w.alive = false;
         w.leftovers = !w.rules.each && draw(3) == 0;
         w.drained_ms = w.stopped ? w.drained_ms + draw(GRACE_MS) : NEVER;
-        w.drained_ms = machine.shutdown_signal != 0 ? w.now_ms + TICK_MS : w.drained_ms;
+        w.drained_ms = machine.shutdown.signal != 0 ? w.now_ms + TICK_MS : w.drained_ms;
     }
     w.leftovers = w.leftovers && w.now_ms < w.drained_ms;
     if (was_running && !w.alive) {
@@ -524,7 +524,7 @@ static void tick_past_pause(void)
     do {
         tick();
         REQUIRE(w.now_ms <= until_ms);
-    } while (machine.postponed);
+    } while (machine.keys.postponed);
 }
 
 /* A key changes all the time, yet a configuration that can run settles again and again.
@@ -557,12 +557,13 @@ static void check_convergence(void)
     failed =
         w.offered_failed || (content_of(w.assigned) < BUSY_FROM &&
                              w.failed_at[content_of(w.assigned)] == w.assigned.switched);
-    if (fate_of(w.assigned) == FATE_GOOD && !failed && machine.phase != PHASE_BROKEN &&
-        machine.phase != PHASE_RECOVERY) {
+    if (fate_of(w.assigned) == FATE_GOOD && !failed &&
+        machine.trial.phase != PHASE_BROKEN && machine.trial.phase != PHASE_RECOVERY) {
         REQUIRE(same(w.known_good, w.assigned) && same(w.folder, w.assigned));
     }
     if (w.has_settled && fate_of(refreshed) == FATE_GOOD &&
-        machine.other.state != HOST_FAILED && !(failed && same(refreshed, w.assigned))) {
+        machine.verdicts.other.state != HOST_FAILED &&
+        !(failed && same(refreshed, w.assigned))) {
         REQUIRE(same(w.seen, refreshed));
     }
 }
