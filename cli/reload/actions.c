@@ -211,6 +211,7 @@ static struct rollout_event start(struct reload *r)
     if (!r->backup.now.known && !r->state.good.known) {
         update_backup(r); /* there is no better configuration to preserve */
     }
+    failures_reserve_exits(r->options, &r->state.exits);
     if (program_start(r, r->err) != 0) {
         return failure(ROLLOUT_UNSTARTABLE, r->err, r->child.exit_code);
     }
@@ -247,6 +248,14 @@ static struct rollout_event start_check(struct reload *r, struct err *why)
                                   .code = EXIT_HOST};
 }
 
+static struct rollout_event adopt(struct reload *r)
+{
+    if (r->state.program.stale && r->state.program.state == PROGRAM_DOWN) {
+        log_configuration("Configuration", &r->state.now);
+    }
+    return save(r, r->state.trial.phase == PHASE_SETTLED);
+}
+
 static struct rollout_event settle(struct reload *r)
 {
     config_install_settle(&r->install);
@@ -267,11 +276,11 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
     case ROLLOUT_REMEMBER:
         failures_save(r->options, &r->state);
         break;
+    case ROLLOUT_COUNT:
+        failures_save_exits(r->options, &r->state.exits);
+        break;
     case ROLLOUT_ADOPT:
-        if (r->state.program.stale && r->state.program.state == PROGRAM_DOWN) {
-            log_configuration("Configuration", &r->state.now);
-        }
-        return save(r, r->state.trial.phase == PHASE_SETTLED);
+        return adopt(r);
     case ROLLOUT_SETTLE:
         return settle(r);
     case ROLLOUT_SAVE:

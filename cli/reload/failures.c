@@ -1,7 +1,10 @@
 /* Each line has the two hashes that identify a version, and the reason. */
 #include "cli/reload/failures.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -33,6 +36,22 @@ static void load_pardoned(const struct reload_options *options, struct rollout *
     free(path);
 }
 
+static void load_exits(const struct reload_options *options, struct rollout_exits *exits)
+{
+    char *path = path_of(options, ".exits");
+    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    char digits[10];
+
+    if (file != NULL) {
+        if (fscanf(file, "%9[0-9] %64s %64s", digits, exits->files, exits->reverted) >
+            0) {
+            exits->n = (int)strtol(digits, NULL, 10);
+        }
+        fclose(file);
+    }
+    free(path);
+}
+
 void failures_load(const struct reload_options *options, struct rollout *state)
 {
     struct rollout_verdict *verdicts[] = {&state->verdicts.wanted,
@@ -54,6 +73,7 @@ void failures_load(const struct reload_options *options, struct rollout *state)
     }
     free(path);
     load_pardoned(options, state);
+    load_exits(options, &state->exits);
 }
 
 static char *line_of(const struct rollout_verdict *verdict)
@@ -91,6 +111,40 @@ void failures_save(const struct reload_options *options, const struct rollout *s
     save(options, ".failed", mem_printf("%s%s", wanted, other));
     free(other);
     free(wanted);
+}
+
+/* The line has a fixed length, and fits in one sector. */
+void failures_save_exits(const struct reload_options *options,
+                         const struct rollout_exits *exits)
+{
+    char *path = path_of(options, ".exits");
+    int fd;
+
+    if (path == NULL) {
+        return;
+    }
+    fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0 ||
+        dprintf(fd, "%-10d %-64s %-64s\n", exits->n, exits->files, exits->reverted) < 0 ||
+        fsync(fd) != 0 || file_sync_parent(path) != 0) {
+        fprintf(stderr, "write %s: %s\n", path, strerror(errno));
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    free(path);
+}
+
+void failures_reserve_exits(const struct reload_options *options,
+                            const struct rollout_exits *exits)
+{
+    char *path = path_of(options, ".exits");
+    struct stat st;
+
+    if (path != NULL && (lstat(path, &st) != 0 || st.st_size == 0)) {
+        failures_save_exits(options, exits);
+    }
+    free(path);
 }
 
 static void load_trial(const struct reload_options *options, struct trial_record *trial)

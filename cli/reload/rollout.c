@@ -165,6 +165,7 @@ static void apply(struct rollout *r, const struct rollout_event *event)
 
 static void decide(struct rollout *r, int64_t now_ms)
 {
+    exits_expire(r);
     if (may_resume(r) && now_ms >= r->shutdown.resume_ms) {
         r->shutdown.resume_ms = r->shutdown.signal = 0;
     }

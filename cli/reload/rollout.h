@@ -18,6 +18,7 @@
  * - A rollback is not refused because of the files that it replaces.
  * - The running release receives template updates while another one is rejected.
  * - Key changes cannot postpone settling indefinitely.
+ * - A failure stays in the report across restarts, until the program has been stable.
  * - rollout_status describes what runs. */
 #ifndef KVD_CLI_RELOAD_ROLLOUT_H
 #define KVD_CLI_RELOAD_ROLLOUT_H
@@ -27,7 +28,8 @@
 #define ROLLOUT_LAG_MS       2000 /* a shorter difference is not worth two reports */
 #define ROLLOUT_RETRY_MS     4000 /* doubles with each attempt */
 #define ROLLOUT_RETRY_MAX_MS 256000
-#define ROLLOUT_SLOW_MS      60000 /* a longer run of --each is reported */
+#define ROLLOUT_SLOW_MS      60000  /* a longer run of --each is reported */
+#define ROLLOUT_STABLE_MS    300000 /* without an exit, earlier failures are forgotten */
 
 struct rollout_rules {
     bool each;  /* the program runs to completion for each configuration */
@@ -78,6 +80,7 @@ enum rollout_action {
     ROLLOUT_WAIT,
     ROLLOUT_REVERT,    /* restore the last known good directory */
     ROLLOUT_REMEMBER,  /* save the failed verdicts for the next start of kvctl */
+    ROLLOUT_COUNT,     /* save `exits` for the next start of kvctl */
     ROLLOUT_ADOPT,     /* the installed files are now known as `now`; may be UNSAVED */
     ROLLOUT_SETTLE,    /* discard the previous directory, then as SAVE */
     ROLLOUT_SAVE,      /* write the directory's note and the backup; may be UNSAVED */
@@ -98,8 +101,8 @@ enum rollout_action {
     ROLLOUT_EXIT,      /* exit with shutdown.exit_code */
 };
 
-/* Zeroed, with the rules and what an earlier run left: now, good, trial.good_proven and
- * the verdicts. A version is absent unless its digest is known. */
+/* Zeroed, with the rules and what an earlier run left: now, good, trial.good_proven, the
+ * verdicts and the exits. A version is absent unless its digest is known. */
 struct rollout {
     struct rollout_rules rules;
     struct config_version now;  /* installed */
@@ -112,6 +115,7 @@ struct rollout {
     struct rollout_program program;
 
     struct rollout_verdicts verdicts;
+    struct rollout_exits exits;
     struct rollout_directory directory;
     struct rollout_retry retry;
     struct rollout_shutdown shutdown;

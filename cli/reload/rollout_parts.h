@@ -53,6 +53,12 @@ void program_on_draining(struct rollout *r, const struct rollout_event *event);
 void program_on_ended(struct rollout *r, const struct rollout_event *event);
 void program_on_shutdown(struct rollout *r, const struct rollout_event *event);
 
+/* rollout_exits.c */
+int exits_of_installed(const struct rollout *r);
+void exits_add(struct rollout *r);
+int64_t exits_expiry_ms(const struct rollout *r); /* 0: the count stays */
+void exits_expire(struct rollout *r);
+
 /* rollout_frozen.c */
 bool frozen_signal_instead(struct rollout *r);
 void frozen_before_install(struct rollout *r);

@@ -16,6 +16,7 @@ void program_notify(struct rollout *r, int64_t now_ms)
         program_move(r, PROGRAM_RUNS);
         r->program.stale = false;
         r->program.notified_ms = now_ms;
+        r->program.up_ms = r->program.up_ms != 0 ? r->program.up_ms : now_ms;
     } else if (r->program.state == PROGRAM_RUNS) {
         program_move(r, PROGRAM_STOPPING);
         stop_program(r, now_ms);
@@ -61,6 +62,7 @@ void program_on_ended(struct rollout *r, const struct rollout_event *event)
     if (r->program.stale) {
         return;
     }
+    r->program.up_ms = 0;
     if (excused) {
         trial_begin(r, is_on_trial(r) ? r->trial.phase : PHASE_TRIAL, event->now_ms);
         return;
@@ -80,6 +82,9 @@ void program_on_ended(struct rollout *r, const struct rollout_event *event)
     if (is_on_trial(r) && event->code == 0 && r->good.known) {
         r->good.known = false; /* a job that never stays up has succeeded with `now` */
         request(r, ROLLOUT_SETTLE);
+    }
+    if (event->code != 0 && event->code != KILLED_BY(SIGINT)) {
+        exits_add(r);
     }
     trial_give_up(r, event);
 }

@@ -122,6 +122,7 @@ struct rollout_program {
     enum program_state state;
     bool stale;          /* it has not seen `now` yet */
     int64_t notified_ms; /* when it was last started or signaled */
+    int64_t up_ms;       /* since then only kvctl has ended it; 0: it has exited */
     int64_t kill_ms;     /* 0: the job has not been stopped */
 };
 
@@ -133,6 +134,13 @@ struct rollout_verdicts {
     struct rollout_inputs pardoned[2]; /* these have had their second attempt */
     struct rollout_failure latest;     /* for ROLLOUT_REJECT and ROLLOUT_HALT */
     bool recheck; /* the refusal or halt in `wanted` is due for another attempt */
+};
+
+/* The program's recent failures; see rollout_exits.c. */
+struct rollout_exits {
+    int n;
+    char files[RELEASE_SUM_TEXT];    /* the hash of the installed files, as released */
+    char reverted[RELEASE_SUM_TEXT]; /* the content that had failed before them; or "" */
 };
 
 struct rollout_directory {

@@ -26,6 +26,7 @@ int64_t rollout_deadline_ms(const struct rollout *r)
         slow_ms(r) > r->step_ms ? slow_ms(r) : 0,
         may_resume(r) ? r->shutdown.resume_ms : 0,
         r->program.kill_ms,
+        exits_expiry_ms(r),
         r->reading.behind_ms != 0 && !is_late(r) ? r->reading.behind_ms + ROLLOUT_LAG_MS
                                                  : 0,
         r->retry.at_ms};
@@ -70,7 +71,8 @@ bool rollout_status(const struct rollout *r, struct host_status *status)
 
     *status = (struct host_status){.now = broken || !is_started(r) ? &nothing : &r->now,
                                    .wanted = &r->now,
-                                   .why = difference(r, is_late(r))};
+                                   .why = difference(r, is_late(r)),
+                                   .failures = exits_of_installed(r)};
     if (verdict->state != HOST_RUNS) {
         status->state = verdict->state;
         status->wanted = &verdict->version;

@@ -48,6 +48,38 @@ class Failures(RolloutCase):
         self.reports("web-1", release="", wanted="v1", state="failed", why="sh ended with 3")
         self.status(HOST)
 
+    def crash_loop(self, before_failure=lambda: None):
+        """The program fails twice after its trial, and is then on trial again."""
+        program = "until rm %s 2>/dev/null; do sleep 0.05; done; exit 3" % self.path("crash")
+        options = ("--into", self.path("disk/conf"))
+        self.release("v1", "port=1\n")
+        for failures in (1, 2):
+            host = self.host("web-1", *options, program=program)
+            self.runs("web-1", "v1")
+            before_failure()
+            self.write("crash")
+            self.assertEqual(host.wait(), 3)
+            self.reports("web-1", state="failed", failures=failures)
+        self.host("web-1", *options, "--settle", "60s", program=program)
+        self.reports("web-1", trying="v1", failures=2)
+
+    def test_failures_are_reported_across_restarts_until_the_files_change(self):
+        os.mkdir(self.path("disk"))
+        self.crash_loop()
+        self.release("v2", "port=2\n")
+        self.reports("web-1", trying="v2", failures=None)
+
+    @needs_namespaces
+    def test_failures_are_counted_on_a_full_disk(self):
+        os.mkdir(self.path("disk"))
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "none", self.path("disk")],
+                       check=True)
+        try:
+            self.crash_loop(lambda: subprocess.run(["cp", "/dev/zero", self.path("disk/fill")],
+                                                   capture_output=True))
+        finally:
+            subprocess.run(["umount", "-l", self.path("disk")], check=True)
+
     def test_a_refusal_without_a_local_copy_is_reported(self):
         self.release("v1", "port=9090\n")
         self.assertEqual(self.host("web-1", "--check", CHECK).wait(), HOST)
