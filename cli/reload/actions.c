@@ -138,6 +138,7 @@ static struct rollout_event save(struct reload *r, bool back_up)
     if (!saved) {
         fprintf(stderr, "%s\n", err.text);
     }
+    saved &= settled_add(&r->settled, r->options, &r->state.now);
     if (back_up && update_backup(r) != 0) {
         saved = false;
     }

@@ -11,7 +11,7 @@
 #include "cli/files/folder_swap.h"
 #include "cli/reload/rollout_parts.h"
 
-static char *path_of(const struct reload_options *options, const char *suffix)
+char *failures_path(const struct reload_options *options, const char *suffix)
 {
     const char *folder = options->backup != NULL ? options->backup : options->into;
 
@@ -20,7 +20,7 @@ static char *path_of(const struct reload_options *options, const char *suffix)
 
 static void load_pardoned(const struct reload_options *options, struct rollout *state)
 {
-    char *path = path_of(options, ".retried");
+    char *path = failures_path(options, ".retried");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
 
     for (size_t i = 0; file != NULL && i < ARRAY_LEN(state->verdicts.pardoned); i++) {
@@ -38,7 +38,7 @@ static void load_pardoned(const struct reload_options *options, struct rollout *
 
 static void load_exits(const struct reload_options *options, struct rollout_exits *exits)
 {
-    char *path = path_of(options, ".exits");
+    char *path = failures_path(options, ".exits");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
     char digits[10];
 
@@ -56,7 +56,7 @@ void failures_load(const struct reload_options *options, struct rollout *state)
 {
     struct rollout_verdict *verdicts[] = {&state->verdicts.wanted,
                                           &state->verdicts.other};
-    char *path = path_of(options, ".failed");
+    char *path = failures_path(options, ".failed");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
 
     _Static_assert(RELEASE_SUM_TEXT == 65 && ERR_TEXT_MAX == 512, "widths of the format");
@@ -87,7 +87,7 @@ static char *line_of(const struct rollout_verdict *verdict)
 /* Frees the text. */
 static void save(const struct reload_options *options, const char *suffix, char *text)
 {
-    char *path = path_of(options, suffix);
+    char *path = failures_path(options, suffix);
     struct err err;
 
     if (path != NULL && file_replace(path, text, 0600, &err) != 0) {
@@ -117,7 +117,7 @@ void failures_save(const struct reload_options *options, const struct rollout *s
 void failures_save_exits(const struct reload_options *options,
                          const struct rollout_exits *exits)
 {
-    char *path = path_of(options, ".exits");
+    char *path = failures_path(options, ".exits");
     int fd;
 
     if (path == NULL) {
@@ -138,7 +138,7 @@ void failures_save_exits(const struct reload_options *options,
 void failures_reserve_exits(const struct reload_options *options,
                             const struct rollout_exits *exits)
 {
-    char *path = path_of(options, ".exits");
+    char *path = failures_path(options, ".exits");
     struct stat st;
 
     if (path != NULL && (lstat(path, &st) != 0 || st.st_size == 0)) {
@@ -149,7 +149,7 @@ void failures_reserve_exits(const struct reload_options *options,
 
 static void load_trial(const struct reload_options *options, struct trial_record *trial)
 {
-    char *path = path_of(options, ".trial");
+    char *path = failures_path(options, ".trial");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
     struct rollout_inputs *inputs = &trial->inputs;
     char digit[2];
@@ -192,7 +192,7 @@ int failures_begin_trial(const struct reload_options *options,
 
 void failures_end_trial(const struct reload_options *options, struct trial_record *trial)
 {
-    char *path = trial->begun ? path_of(options, ".trial") : NULL;
+    char *path = trial->begun ? failures_path(options, ".trial") : NULL;
 
     if (path != NULL) {
         unlink(path);

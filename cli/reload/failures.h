@@ -16,6 +16,9 @@ struct trial_record {
     bool begun; /* this run has written the file */
 };
 
+/* Returns the allocated path of a state file, or NULL if there is no directory. */
+char *failures_path(const struct reload_options *options, const char *suffix);
+
 /* A missing or damaged file means that nothing has failed. */
 void failures_load(const struct reload_options *options, struct rollout *state);
 

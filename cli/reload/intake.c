@@ -143,8 +143,9 @@ static void describe_offer(struct intake *intake, const struct offer *offer)
     pthread_mutex_unlock(&intake->mutex);
 }
 
-/* Returns ERR_STALE if the rollout is halted, or ERR_CANCELED after a switch. Only a
- * known halt keeps a starting host from the assigned configuration. */
+/* Returns ERR_CANCELED after a switch, or ERR_STALE if the rollout is halted. The host
+ * has its slot then too, so the loop may overrule the halt (settled.h). Only a known halt
+ * keeps a starting host from the assigned configuration. */
 static int queue(struct intake *intake, const struct offer *offer, struct err *err)
 {
     bool interrupted, started;

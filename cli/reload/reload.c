@@ -106,6 +106,9 @@ static void poll_intake(struct reload *r)
     if (event.kind == ROLLOUT_FOUND) {
         verify_before_switch(r, event.version);
     }
+    if (event.kind == ROLLOUT_HALTED && settled_has(&r->settled, event.version)) {
+        event = (struct rollout_event){.kind = ROLLOUT_ADMITTED};
+    }
     unreadable = event.kind == ROLLOUT_UNREADABLE || event.kind == ROLLOUT_DAMAGED ||
                  event.kind == ROLLOUT_UNREACHABLE;
     actions_run(r, event);
@@ -237,6 +240,9 @@ static void load_state(struct reload *r)
     list_files(r, &r->state.now, r->install.swap.folder);
     list_files(r, &r->state.good, r->install.swap.last);
     failures_load(options, &r->state);
+    settled_load(&r->settled, options);
+    settled_add(&r->settled, options, &r->state.good); /* an older kvctl kept no list */
+    settled_add(&r->settled, options, &r->state.now);
 }
 
 static enum exit_code run_connected(struct session *session, struct reload *r)

@@ -12,6 +12,7 @@
 #include "cli/reload/released_files.h"
 #include "cli/reload/reload.h"
 #include "cli/reload/rollout.h"
+#include "cli/reload/settled.h"
 #include "cli/run/signals.h"
 #include "cli/run/watchdog.h"
 
@@ -29,6 +30,7 @@ struct reload {
     struct released_files released;
     bool logged_addition; /* of a file to the installed directory */
     struct trial_record trial;
+    struct settled settled;
     struct child child;
     struct watchdog watchdog; /* stops the program's job if kvctl is killed */
     struct check check;

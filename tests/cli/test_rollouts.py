@@ -222,6 +222,29 @@ class Convergence(RolloutCase):
         self.stop_host("web-2")
         self.out("release", "switch", self.prefix, "v2", "--wait", "30s")
 
+    def roll_back_behind_a_failing_host(self, *options):
+        """web-2 fails with v1 first. web-1 has run v1 two releases and a restart ago."""
+        options += ("--each", "--at-most", "1")
+        self.running_host(*options, program="true")
+        for number in (2, 3):
+            self.release("v%d" % number, "port=%d\n" % number)
+            self.runs("web-1", "v%d" % number)
+        self.stop_host("web-1")
+        self.host("web-2", *options, program=". $KVD_RELOAD_DIR/server.conf; [ $port != 1 ]")
+        self.runs("web-2", "v3")
+        self.out("release", "switch", self.prefix, "v1")
+        eventually("the halt is recorded",
+                   lambda: self.client.get((self.prefix + ".hosts/.stopped").encode()))
+        self.host("web-1", *options, program="true")
+
+    def test_a_halt_does_not_keep_a_host_from_files_that_have_settled_on_it(self):
+        self.roll_back_behind_a_failing_host()
+        self.runs("web-1", "v1")
+
+    def test_with_templates_a_halt_applies_to_a_rollback(self):
+        self.roll_back_behind_a_failing_host("--render")
+        self.reports("web-1", release="v3", wanted="v1", state="waits")
+
     def test_a_failed_value_halts_hosts_that_follow_another_pointer(self) -> None:
         self.write("conf/db.kvt", "{{%s.db | one}}" % self.prefix)
         self.release("v1", "port=1\n")
