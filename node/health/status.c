@@ -93,6 +93,8 @@ void node_get_health(struct node *node, struct health *out)
         .learner = node_is_learner(node),
         .rewrites = node->defrag.phase == DEFRAG_RUNNING,
         .quorum_full = voters_lack_space(node),
+        .quorum_stores = voters_can_store(node),
+        .n_members = node->members.n,
         .n_voters_disconnected = voters_disconnected(node),
         .disk_space = node->disk_health.space,
         .pending_calls = proposals_pending(node->proposals),

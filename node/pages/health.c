@@ -9,7 +9,11 @@
 #include "base/buf_printf.h"
 #include "base/mem.h"
 
-enum { ON_LIVEZ = 1 << HEALTH_PAGE_LIVEZ, ON_READYZ = 1 << HEALTH_PAGE_READYZ };
+enum {
+    ON_LIVEZ = 1 << HEALTH_PAGE_LIVEZ,
+    ON_READYZ = 1 << HEALTH_PAGE_READYZ,
+    IF_INCLUDED = ON_READYZ << 1, /* only for a query that names the check */
+};
 
 /* A check returns NULL when it passes, else the reason. */
 
@@ -54,6 +58,16 @@ static const char *check_disk(const struct health *health, bool read_ok)
     return health->disk_stalled ? "the disk is stalled" : NULL;
 }
 
+/* If the others cannot commit either, this member may be among the last that serve reads.
+ */
+static const char *check_space(const struct health *health, bool read_ok)
+{
+    (void)read_ok;
+    return health->disk_full && health->quorum_stores
+               ? "the disk is full, and a quorum has space"
+               : NULL;
+}
+
 static const char *check_voter(const struct health *health, bool read_ok)
 {
     (void)read_ok;
@@ -70,6 +84,7 @@ static const struct check {
     {"serializable_read", ON_LIVEZ | ON_READYZ, false, check_local_read},
     {"linearizable_read", ON_READYZ, true, check_agreed_read},
     {"disk", ON_READYZ, false, check_disk},
+    {"disk_minority", ON_READYZ | IF_INCLUDED, false, check_space},
     {"non_learner", ON_READYZ, false, check_voter},
 };
 
@@ -92,6 +107,10 @@ static bool is_asked(const struct check *check, enum health_page page,
     }
     if (query->check.len > 0) {
         return slice_eq(query->check, slice_str(check->name));
+    }
+    if ((check->pages & IF_INCLUDED) &&
+        !slice_eq(query->included, slice_str(check->name))) {
+        return false;
     }
     return !is_excluded(query, check->name);
 }

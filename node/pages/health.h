@@ -35,12 +35,14 @@ struct health {
     bool quota_exceeded; /* writes were refused, and there is little room still */
     const struct kv_quota *const *quotas; /* on prefixes; borrowed from the store */
     size_t n_quotas;
-    bool disk_full;    /* less room than the reserve */
-    bool disk_stalled; /* a write of the log takes too long */
-    bool write_hangs;  /* that, or a database write; the member may still be serving */
-    bool rewrites;     /* its database, to reclaim disk space */
-    bool learner;      /* it has no vote */
-    bool quorum_full;  /* see voters_lack_space */
+    bool disk_full;     /* less room than the reserve */
+    bool disk_stalled;  /* a write of the log takes too long */
+    bool write_hangs;   /* that, or a database write; the member may still be serving */
+    bool rewrites;      /* its database, to reclaim disk space */
+    bool learner;       /* it has no vote */
+    bool quorum_full;   /* see voters_lack_space */
+    bool quorum_stores; /* see voters_can_store */
+    uint64_t n_members;
     uint64_t n_voters_disconnected;
     int64_t disk_space;
     uint64_t pending_calls;
@@ -80,9 +82,10 @@ void node_probe_cancel(struct health_probe *probe);
 #define HEALTH_EXCLUDED_MAX 8
 
 struct health_query {
-    struct slice check; /* of /livez/CHECK and /readyz/CHECK; empty: all of them */
-    bool serializable;  /* of /health: ask this member only */
-    bool verbose;       /* of /livez and /readyz */
+    struct slice check;    /* of /livez/CHECK and /readyz/CHECK; empty: all of them */
+    bool serializable;     /* of /health: ask this member only */
+    bool verbose;          /* of /livez and /readyz */
+    struct slice included; /* an optional check */
     struct slice excluded[HEALTH_EXCLUDED_MAX]; /* checks, or alarms of /health */
     size_t n_excluded;
 };

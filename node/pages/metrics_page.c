@@ -130,6 +130,8 @@ static const struct row rows[] = {
     {"kvd_member_lagging", "gauge",
      "Whether this member has a leader but has stopped applying its entries (1 or 0).",
      ROW_BOOL, HEALTH(lagging)},
+    {"kvd_members", "gauge", "Members of the cluster, including learners.", ROW_U64,
+     HEALTH(n_members)},
     {"kvd_voters_disconnected", "gauge",
      "Other voters to which this member has no connection.", ROW_U64,
      HEALTH(n_voters_disconnected)},

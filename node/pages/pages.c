@@ -38,6 +38,8 @@ static void read_parameter(struct health_query *query, struct slice name,
         query->serializable = slice_eq(value, slice_str("true"));
     } else if (slice_eq(name, slice_str("verbose"))) {
         query->verbose = true;
+    } else if (slice_eq(name, slice_str("include"))) {
+        query->included = value;
     } else if (slice_eq(name, slice_str("exclude")) && value.len > 0 &&
                query->n_excluded < HEALTH_EXCLUDED_MAX) {
         query->excluded[query->n_excluded++] = value;

@@ -121,6 +121,19 @@ class DiskFull(unittest.TestCase):
                 cluster.wait_writable(full)
                 self.check(cluster)
 
+    def test_a_full_member_of_five_is_unready_while_the_others_can_commit(self):
+        probe = "/readyz?exclude=disk&include=disk_minority"
+        with Cluster("disk-full-five", size=5) as cluster:
+            self.start(cluster)
+            full, *others = cluster.followers()
+            self.fill(full)
+            for n_down in (1, 2):
+                eventually("it is unready", lambda: "[-]disk_minority" in full.page(probe))
+                others[n_down].kill()
+                eventually("it notices", lambda n=n_down:
+                           "\nkvd_voters_disconnected %d\n" % n in full.page("/metrics"))
+            self.assertEqual(full.page("/readyz/disk_minority"), "ok\n")
+
     def test_all_are_full_and_reads_go_on(self):
         with Cluster("disk-full-all") as cluster:
             self.start(cluster)

@@ -43,6 +43,19 @@ static bool blames_quorum(const Etcdserverpb__StatusResponse *status)
     return false;
 }
 
+static bool passes_space_check(uint32_t number)
+{
+    struct health_query query = {.check = slice_str("disk_minority")};
+    struct health health = health_of(number);
+    struct buf page;
+    bool passes;
+
+    buf_init(&page, KIB);
+    passes = health_render(HEALTH_PAGE_READYZ, &query, &health, true, &page);
+    buf_close(&page);
+    return passes;
+}
+
 static void assert_reports(uint32_t number, enum condition own, const int n[N_CONDITIONS])
 {
     const Etcdserverpb__StatusResponse *status = status_of(number);
@@ -51,6 +64,8 @@ static void assert_reports(uint32_t number, enum condition own, const int n[N_CO
 
     cr_assert_eq(health_of(number).n_voters_disconnected, n[DOWN]);
     cr_assert_eq(health_of(number).quorum_full, quorum_full);
+    cr_assert_eq(health_of(number).n_members, 3);
+    cr_assert_eq(passes_space_check(number), own == WELL || n[WELL] < 2);
     cr_assert_eq(blames_quorum(status), quorum_full && own == WELL);
     cr_assert_eq(has_errors, put("k", "v") != GRPC_OK, "%d well, %d full: %s", n[WELL],
                  n[FULL], answer_text);

@@ -136,6 +136,22 @@ Test(health, trouble_with_the_disk_is_named_and_no_reason_for_a_restart)
     cr_assert_eq(get("/livez", true), 200);
 }
 
+Test(health, a_full_minority_fails_only_a_probe_that_includes_that_check)
+{
+    static const char probe[] = "/readyz?exclude=disk&include=disk_minority";
+
+    health.quorum_stores = true;
+    cr_assert_eq(get(probe, true), 200);
+    health.disk_full = true;
+    cr_assert_eq(get(probe, true), 503);
+    cr_assert_not_null(strstr(body, "[-]disk_minority failed"));
+    cr_assert_eq(get("/readyz?exclude=disk", true), 200);
+    cr_assert_eq(get("/livez?include=disk_minority", true), 200);
+    health.quorum_stores = false;
+    cr_assert_eq(get(probe, true), 200);
+    cr_assert_eq(get(probe, false), 503);
+}
+
 Test(health, a_full_quota_is_an_alarm_and_no_reason_to_take_reads_away)
 {
     health.quota_exceeded = true;
