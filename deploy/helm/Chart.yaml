@@ -1,4 +1,5 @@
 apiVersion: v2
 name: kvd
 description: A kvd cluster with mutual TLS, authentication and backups
-version: 0.1.0
+version: 0.2.0
+appVersion: "0.6.0"

@@ -1,6 +1,16 @@
-# See docs/containers.md. A change reaches a pod only when you delete that pod.
+# See docs/containers.md.
 
-image: kvd  # built from deploy/container/Dockerfile; add your registry and tag
+# RollingUpdate (recommended): an upgrade checks the cluster and then replaces one pod at a time,
+# and unknown values are errors. OnDelete: a change reaches a pod only when you delete that pod.
+updateStrategy: OnDelete
+
+# Creates an empty cluster whenever no pod has data or backups. A change restarts nothing.
+autoInit: false
+
+# Built from deploy/container/Dockerfile. Either one string (default: kvd), or:
+# image:
+#   repository: registry.example.com/kvd
+#   tag: "1"  # default: the chart's appVersion
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []  # such as [{name: registry}]
 
@@ -30,9 +40,42 @@ resources:
 antiAffinity: preferred
 topologyKey: kubernetes.io/hostname
 
+nodeSelector: {}
+tolerations: []
+affinity: {}  # a podAntiAffinity here replaces that of antiAffinity
+priorityClassName: ""
+
+# The defaults meet the "restricted" Pod Security Standard, with user, group and fsGroup 379 and a
+# read-only root file system. Each key here replaces one default, and null removes it.
+# podSecurityContext: {runAsUser: 1000}
+# securityContext: {readOnlyRootFilesystem: false}
+
+podAnnotations: {}
 podLabels:
   job: kvd  # becomes the job label in Prometheus, which the alerting rules select
 
 # Server options, such as {quota-backend-bytes: 4294967296, cert-hosts: [kvd.example.com]}.
 options:
   audit-log: stderr
+
+# Lists in the format of a pod. values-off-site.yaml has an example.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+extraContainers: []
+extraInitContainers: []
+
+# These two need the Prometheus Operator. Set the labels that your Prometheus selects.
+podMonitor:
+  enabled: false
+  labels: {}
+prometheusRule:  # covers every job whose name starts with kvd, so enable it in one release
+  enabled: false
+  labels: {}
+
+# Admits only members to the peer ports. The lists restrict the other ports to sources such as
+# [{podSelector: {matchLabels: {app: shop}}}]. An empty list admits all sources.
+networkPolicy:
+  enabled: false
+  clients: []  # port 2379
+  monitoring: []  # port 2381
