@@ -12,11 +12,13 @@
 #include "base/comma_list.h"
 #include "base/mem.h"
 #include "cli/files/file_replace.h"
+#include "cli/input.h"
 #include "cli/lib/endpoint.h"
 #include "cli/setup/record.h"
 #include "node/pki/cert.h"
 
 #define DEFAULT_DIR     "/var/lib/kvd/member"
+#define BOM             "\xef\xbb\xbf"
 #define METRICS         "KVD_LISTEN_METRICS_URLS"
 #define CLIENT_PORT_MAX 65532 /* the next are for peers, the status and the beacon */
 
@@ -32,7 +34,8 @@ static const char *setting(const char *name)
 
 bool container_is_configured(void)
 {
-    return setting("KVD_JOIN_ADDRESSES") != NULL;
+    return setting("KVD_JOIN_ADDRESSES") != NULL ||
+           setting("KVD_JOIN_ADDRESSES_FILE") != NULL;
 }
 
 const char *container_dir(void)
@@ -51,6 +54,42 @@ static const char *keep(struct container *c, char *text)
 
     free(text);
     return copy;
+}
+
+/* The content of the file that NAME_FILE names, or else the variable NAME, or "". */
+static int read_changeable(struct container *c, const char *name, const char **out,
+                           struct err *err)
+{
+    const char *path = setting(keep(c, mem_printf("%s_FILE", name)));
+    struct slice text;
+
+    *out = setting(name) != NULL ? setting(name) : "";
+    if (path == NULL) {
+        return 0;
+    }
+    if (input_read_file(path, 64 * KIB, &c->arena, &text, err) != 0) {
+        return err_prefix(err, ERR_INVALID, "%s_FILE", name);
+    }
+    *out = text.len > 0
+               ? keep(c, mem_printf("%.*s", (int)text.len, (const char *)text.ptr))
+               : "";
+    *out += strncmp(*out, BOM, strlen(BOM)) == 0 ? strlen(BOM) : 0;
+    return 0;
+}
+
+static int read_auto_init(struct container *c, struct err *err)
+{
+    const char *value;
+
+    if (read_changeable(c, "KVD_AUTO_INIT", &value, err) != 0) {
+        return ERR_INVALID;
+    }
+    value = comma_list_add("", value, &c->arena); /* without white space */
+    c->auto_init = strcasecmp(value, "true") == 0;
+    return c->auto_init || value[0] == '\0' || strcasecmp(value, "false") == 0
+               ? 0
+               : err_set(err, ERR_INVALID, "KVD_AUTO_INIT must be true or false, not %s",
+                         value);
 }
 
 static bool is_ip(const char *host)
@@ -93,11 +132,14 @@ static const char *first_label(struct container *c, const char *host)
 
 static int read_addresses(struct container *c, const char *host_name, struct err *err)
 {
-    const char *rest = setting("KVD_JOIN_ADDRESSES");
+    const char *rest;
     const char *given = setting("KVD_JOIN_ADDRESS");
     struct container_address wanted = {0};
     size_t n_own = 0;
 
+    if (read_changeable(c, "KVD_JOIN_ADDRESSES", &rest, err) != 0) {
+        return ERR_INVALID;
+    }
     if (given != NULL && parse_address(c, "KVD_JOIN_ADDRESS", given, &wanted, err) != 0) {
         return ERR_INVALID;
     }
@@ -191,9 +233,11 @@ static int read_settings(struct container *c, struct err *err)
 {
     char host_name[256] = "";
 
+    *c = (struct container){.list = "", .locks = -1, .arena.max = 16 * MIB};
     (void)gethostname(host_name, sizeof(host_name) - 1);
     host_name[strcspn(host_name, ".")] = '\0';
-    if (check_variables(err) != 0 || read_addresses(c, host_name, err) != 0) {
+    if (check_variables(err) != 0 || read_addresses(c, host_name, err) != 0 ||
+        read_auto_init(c, err) != 0) {
         return ERR_INVALID;
     }
     c->listen = is_ip(c->own.host) ? c->own.host : "::";
@@ -203,6 +247,7 @@ static int read_settings(struct container *c, struct err *err)
     }
     c->dir = container_dir();
     c->backup_dir = setting("KVD_BACKUP_DIR");
+    c->has_default_backup_dir = c->backup_dir == NULL;
     c->secret_file = setting("KVD_JOIN_SECRET_FILE");
     if (!member_name_valid(c->name)) {
         return err_set(err, ERR_INVALID, "%s is not a valid member name; set KVD_NAME",
@@ -219,7 +264,6 @@ int container_open(struct container *c, struct err *err)
 {
     char *real;
 
-    *c = (struct container){.list = "", .locks = -1, .arena.max = 16 * MIB};
     if (read_settings(c, err) != 0) {
         return ERR_INVALID;
     }
@@ -238,6 +282,28 @@ int container_open(struct container *c, struct err *err)
     return c->locks >= 0 ? 0
                          : err_set(err, ERR_IO, "cannot open %s/supervisor.lock: %s",
                                    c->dir, strerror(errno));
+}
+
+int container_refresh(struct container *c, struct err *err)
+{
+    struct container fresh;
+    int rc = read_settings(&fresh, err);
+
+    if (rc == 0 && strcmp(fresh.own.text, c->own.text) != 0) {
+        rc = err_set(err, ERR_INVALID, "this container's address must remain %s",
+                     c->own.text);
+    }
+    if (rc != 0) {
+        c->auto_init = false;
+        container_close(&fresh);
+        return rc;
+    }
+    fresh.dir = arena_text(&fresh.arena, c->dir);
+    fresh.backup_dir = arena_text(&fresh.arena, c->backup_dir);
+    fresh.locks = c->locks;
+    arena_close(&c->arena);
+    *c = fresh;
+    return 0;
 }
 
 void container_close(struct container *c)

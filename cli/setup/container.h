@@ -32,6 +32,8 @@ struct container {
     const char *dir;
     const char *backup_dir;
     const char *secret_file;
+    bool has_default_backup_dir;
+    bool auto_init;
     int locks;
     /* For kvd init and kvd join. */
     bool is_awaited[LIMIT_MEMBERS]; /* that container is expected to join */
@@ -55,6 +57,10 @@ const char *container_dir(void); /* of the member; it may not exist */
  * ERR_INVALID or ERR_IO. Close after a failure too. */
 int container_open(struct container *c, struct err *err);
 void container_close(struct container *c);
+
+/* Rereads the settings that come from files, and invalidates all strings of `c`. A
+ * failure keeps the addresses, and turns auto_init off. */
+int container_refresh(struct container *c, struct err *err);
 
 bool container_lock(const struct container *c, enum container_lock lock, bool waits);
 void container_unlock(const struct container *c, enum container_lock lock);

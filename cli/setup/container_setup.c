@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cli/lib/socket.h"
+#include "cli/setup/auto_init.h"
 #include "cli/setup/census.h"
 #include "cli/setup/container_beacon.h"
 #include "cli/setup/container_volume.h"
@@ -369,6 +370,9 @@ int container_setup_check(struct installation *in, const struct old_cluster *old
         container_beacon_start(in->container);
     }
     rc = check_others(in, old, err);
+    if (rc == 0 && in->is_auto_init) {
+        rc = auto_init_check(in->container, err);
+    }
     return rc == 0 && in->action == ACTION_BEGIN ? check_own_volume(in, err) : rc;
 }
 

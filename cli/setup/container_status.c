@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/lib/socket.h"
+#include "cli/setup/auto_init.h"
 #include "cli/setup/container_volume.h"
 #include "cli/setup/further_backups.h"
 #include "cli/setup/network.h"
@@ -117,6 +118,7 @@ static void report_state(int fd, const struct container *c, const char *nonce)
         container_volume_close(&volume);
     }
     report = further_backups_answer(c, nonce);
+    report = report != NULL ? report : auto_init_answer(c, nonce);
     report = report != NULL ? report : mem_printf("%s %s", names[volume.state], c->list);
     prove(&secret, nonce, c->own.text, report, proof);
     explicit_bzero(&secret, sizeof(secret));

@@ -69,8 +69,7 @@ static const char *find_manual_data(struct installation *in)
     return has_data(below) ? below : NULL;
 }
 
-/* A directory that cannot be searched may have some. */
-static bool has_backups(const char *dir)
+bool container_volume_has_backups(const char *dir)
 {
     struct backup_tree tree = {0};
     bool found =
@@ -93,7 +92,8 @@ static enum container_state classify_empty(struct installation *in, struct err *
                 manual, installation_quote(in, manual));
         return CONTAINER_UNUSABLE;
     }
-    return has_backups(in->backup_dir) ? CONTAINER_BACKUPS : CONTAINER_EMPTY;
+    return container_volume_has_backups(in->backup_dir) ? CONTAINER_BACKUPS
+                                                        : CONTAINER_EMPTY;
 }
 
 static const char *canonical_host(struct installation *in, const char *host)
@@ -166,6 +166,8 @@ static enum container_state classify(struct installation *in, const struct conta
                 "kvd %s%s was interrupted here. Repeat that command",
                 record_command(here->record.goal),
                 here->has_record ? here->record.source : "");
+        out->is_auto_init =
+            here->found == FOUND_INTERRUPTED && here->record.automatic != 0;
         return CONTAINER_INTERRUPTED;
     }
     if (here->found == FOUND_MEMBER_FOREIGN_CONFIG ||

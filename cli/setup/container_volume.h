@@ -12,6 +12,7 @@ struct container_volume {
     uint64_t predecessor; /* the cluster that this member was recovered from, or 0 */
     bool is_alone;        /* a recovered member that no other has joined */
     bool has_yielded;     /* see container_volume_set_yielded */
+    bool is_auto_init;    /* the interrupted command is an automatic kvd init */
     struct cert *key;     /* a member's, or NULL */
     struct err why;       /* of an interrupted or unusable one, with the remedy */
 };
@@ -19,6 +20,9 @@ struct container_volume {
 /* Changes nothing. */
 void container_volume_open(struct container_volume *out, const struct container *c);
 void container_volume_close(struct container_volume *volume);
+
+/* A directory that cannot be searched may have some, and a missing one has none. */
+bool container_volume_has_backups(const char *dir);
 
 /* Makes the member with this key a former one. The mark has no effect on a successor. */
 int container_volume_retire(const struct container *c, const struct cert *key,

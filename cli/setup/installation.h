@@ -89,7 +89,8 @@ struct installation {
     struct arena arena;          /* holds all strings */
     bool packaged;               /* without --dir: systemd runs the member */
     struct container *container; /* kvd supervise runs the member; or NULL */
-    bool is_unattended;          /* that supervisor runs this command */
+    bool is_unattended;          /* that supervisor runs this kvd join */
+    bool is_auto_init;           /* or this kvd init */
     bool has_own_contexts;       /* KVCTL_CONTEXTS_FILE was already the one in --dir */
     bool sets_owner; /* root acts for the unit's user, or the owner of --dir */
     uid_t uid;

@@ -35,6 +35,7 @@ static const struct {
     {"expires_ms", AT(expires_ms), 0},
     {"recovery", AT(recovery), RECOVERY_UNKNOWN},
     {"predecessor", AT(predecessor), 0},
+    {"automatic", AT(automatic), 0},
     {"source_cluster", AT(position.cluster), 0},
     {"source_timeline", AT(position.timeline), 0},
     {"source_index", AT(position.index), 0},

@@ -50,6 +50,7 @@ struct setup_record {
     int64_t expires_ms;  /* of the invitations of init */
     int64_t recovery;    /* an enum recovery_kind */
     int64_t predecessor; /* the ID of the cluster that a recovery's data is from, or 0 */
+    int64_t automatic;   /* 1: a plain kvd init that a supervisor began */
     struct setup_position position; /* that the backups in --from reached */
     bool done;
 };

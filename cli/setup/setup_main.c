@@ -381,11 +381,14 @@ static void print_failure(const struct installation *in, struct err *err)
 
 int setup_main(const char **words, size_t n)
 {
-    enum setup_goal goal = strcmp(words[1], "init") == 0 ? GOAL_CREATE : GOAL_JOIN;
+    bool is_auto_init = strcmp(words[1], SUPERVISE_INIT) == 0;
+    enum setup_goal goal =
+        is_auto_init || strcmp(words[1], "init") == 0 ? GOAL_CREATE : GOAL_JOIN;
     struct installation in = {.server = words[0],
                               .goal = goal,
                               .command = record_command(goal),
                               .is_unattended = strcmp(words[1], SUPERVISE_JOIN) == 0,
+                              .is_auto_init = is_auto_init,
                               .options.timeout_ms = TIMEOUT_MS,
                               .lock = -1,
                               .data_lock = -1};

@@ -95,6 +95,7 @@ static void begin_record(struct installation *in, const struct token *token)
     }
     in->record = (struct setup_record){
         .goal = in->goal,
+        .automatic = in->is_auto_init,
         .invitation = in->invitation,
         .source = in->source,
         .fingerprint = "",
@@ -107,15 +108,23 @@ static void begin_record(struct installation *in, const struct token *token)
     }
 }
 
+/* Whether the files have changed since a supervisor chose this command. */
+static bool is_outdated(const struct installation *in)
+{
+    if (in->action == ACTION_RESUME) {
+        return in->is_auto_init && in->here.record.automatic == 0;
+    }
+    return (in->is_unattended || in->is_auto_init) && in->action != ACTION_BEGIN &&
+           !plan_refuses(in->action);
+}
+
 /* A join's ACTION_REPLACE stays subject to the check of its token. */
 static int decide(struct installation *in, const struct token *token, struct err *err)
 {
     if (consult_files(in, err) != 0) {
         return err->code;
     }
-    /* The files have changed since the supervisor chose this command. */
-    if (in->is_unattended && in->action != ACTION_BEGIN && in->action != ACTION_RESUME &&
-        !plan_refuses(in->action)) {
+    if (is_outdated(in)) {
         return err_set(err, ERR_EXISTS, "%s is no longer empty", in->root);
     }
     if (in->action == ACTION_MOVE_IN && move_in(in, err) != 0) {

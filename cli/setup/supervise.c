@@ -1,7 +1,8 @@
 /* The supervisor runs at most one child, kvd or an unattended kvd join, and serves the
  * status port while kvd does not. It never blocks on the network: a thread makes each
  * decision (supervise_round.h). It outlives every failure of a child, because `exec`
- * cannot enter a container that has exited. */
+ * cannot enter a container that has exited. An automatic kvd init runs beside that child,
+ * as an operator's would. */
 #include "cli/setup/supervise.h"
 
 #include <fcntl.h>
@@ -35,6 +36,7 @@
 #define WARN_MS       60000 /* between warnings of a second cluster */
 #define RESTART_MS    2000
 #define JOIN_PAUSE_MS 60000 /* at most; each attempt stores an invitation for a day */
+#define INIT_PAUSE_MS 5000  /* between automatic runs of kvd init */
 #define KILL_MS       60000 /* after SIGTERM */
 
 struct supervisor {
@@ -48,6 +50,9 @@ struct supervisor {
     bool child_is_kvd;
     int64_t kill_ms; /* 0: the child was not asked to stop */
     int64_t join_pause_ms;
+    pid_t init;      /* an automatic kvd init; 0: none */
+    int64_t init_ms; /* the earliest time for the next one */
+    bool has_bad_settings;
     bool is_ending;
     int exit_code;
     int64_t round_ms; /* when the next one begins */
@@ -63,8 +68,9 @@ static const char help[] =
     "Usage: kvd supervise\n\n"
     "Runs and restarts the member on the container's volume. With an empty\n"
     "volume, it joins the cluster of the other containers, in place of a lost\n"
-    "member with its name and address. It never creates or recovers a cluster,\n"
-    "and never moves data: a removed member is stopped and keeps its files.\n\n"
+    "member with its name and address. It creates a cluster only with\n"
+    "KVD_AUTO_INIT. It never recovers one, and never moves data: a removed\n"
+    "member is stopped and keeps its files.\n\n"
     "While it waits, it logs the command to run through exec: kvd init, kvd init\n"
     "--from-survivor, kvd init --from, or kvd join without a token. The client\n"
     "port plus 2 serves /livez and /readyz at all times, and must be reachable\n"
@@ -78,7 +84,11 @@ static const char help[] =
     "  KVD_JOIN_SECRET_FILE  shared secret of at least 32 random bytes, which\n"
     "                        grants full access; created if it is missing\n"
     "  KVD_JOIN_DIR          the member's directory (default: /var/lib/kvd/member)\n"
-    "  KVD_NAME              the member's name (default: its first DNS label)\n";
+    "  KVD_NAME              the member's name (default: its first DNS label)\n"
+    "  KVD_AUTO_INIT         true: the first container of the list runs kvd init\n"
+    "                        whenever all prove that they have no data or backups\n\n"
+    "KVD_JOIN_ADDRESSES_FILE and KVD_AUTO_INIT_FILE name files that override those\n"
+    "two variables. A change to such a file needs no restart.\n";
 
 static void set_reason(struct supervisor *s, const struct err *reason)
 {
@@ -105,6 +115,7 @@ static char **environment_for_kvd(char *metrics)
     n = 0;
     for (char **entry = environ; *entry != NULL; entry++) {
         if (strncmp(*entry, "KVD_JOIN_ADDRESS", 16) != 0 &&
+            strncmp(*entry, "KVD_AUTO_INIT", 13) != 0 &&
             strncmp(*entry, "KVD_JOIN_DIR=", 13) != 0 &&
             strncmp(*entry, "KVD_DEFAULT_DATA_DIR=", 21) != 0) {
             list[n++] = *entry;
@@ -114,8 +125,9 @@ static char **environment_for_kvd(char *metrics)
     return list;
 }
 
-static void spawn(struct supervisor *s, const char *path, const char *const *argv,
-                  char **environment, int input)
+/* Returns 0 after a failure. */
+static pid_t spawn(const char *path, const char *const *argv, char **environment,
+                   int input)
 {
     pid_t parent = getpid();
     pid_t pid = fork();
@@ -128,8 +140,7 @@ static void spawn(struct supervisor *s, const char *path, const char *const *arg
         }
         _exit(127);
     }
-    s->child = pid > 0 ? pid : 0;
-    s->kill_ms = 0;
+    return pid > 0 ? pid : 0;
 }
 
 static void start_kvd(struct supervisor *s)
@@ -145,8 +156,9 @@ static void start_kvd(struct supervisor *s)
     metrics = mem_printf("KVD_LISTEN_METRICS_URLS=http://%s", address);
     environment = environment_for_kvd(metrics);
     status_server_close(&s->status);
-    spawn(s, s->server, (const char *[]){s->server, "--config-file", config, NULL},
-          environment, STDIN_FILENO);
+    s->child =
+        spawn(s->server, (const char *[]){s->server, "--config-file", config, NULL},
+              environment, STDIN_FILENO);
     s->child_is_kvd = true;
     if (s->child == 0) {
         container_unlock(c, LOCK_MEMBER);
@@ -167,11 +179,21 @@ static void start_join(struct supervisor *s)
     if (pipe2(ends, O_CLOEXEC) == 0) {
         (void)!write(ends[1], token, strlen(token));
         close(ends[1]);
-        spawn(s, "/proc/self/exe", argv, environ, ends[0]);
+        s->child = spawn("/proc/self/exe", argv, environ, ends[0]);
         s->child_is_kvd = false;
         close(ends[0]);
     }
     cert_text_free(token);
+}
+
+static void start_init(struct supervisor *s)
+{
+    const char *argv[] = {"kvctl", SETUP_ARGUMENT, s->server, SUPERVISE_INIT, NULL};
+
+    if (s->init == 0 && clock_ms() >= s->init_ms) {
+        log_warn("container-init", "creating an empty cluster with a new CA");
+        s->init = spawn("/proc/self/exe", argv, environ, STDIN_FILENO);
+    }
 }
 
 static void stop_child(struct supervisor *s)
@@ -219,6 +241,10 @@ static void reap(struct supervisor *s)
         if (pid == s->child) {
             s->child = 0;
             (s->child_is_kvd ? on_kvd_exit : on_join_exit)(s, code);
+            s->kill_ms = 0;
+        } else if (pid == s->init) {
+            s->init = 0;
+            s->init_ms = clock_after(INIT_PAUSE_MS);
         }
     }
 }
@@ -288,6 +314,8 @@ static void end_round(struct supervisor *s)
         start_kvd(s);
     } else if (duty == DUTY_JOIN && s->child == 0) {
         start_join(s);
+    } else if (s->round.may_init && s->child == 0) {
+        start_init(s);
     }
     explicit_bzero(&s->round.token, sizeof(s->round.token));
     if (s->child == 0 || s->child_is_kvd) {
@@ -295,11 +323,25 @@ static void end_round(struct supervisor *s)
     }
 }
 
+/* Only between rounds, whose thread reads the settings. */
+static void refresh_settings(struct supervisor *s)
+{
+    struct err err;
+    bool failed = container_refresh(&s->container, &err) != 0;
+
+    if (failed && !s->has_bad_settings) {
+        log_warn("container-settings-invalid", "keeping the previous addresses",
+                 LOG_TEXT("error", err.text));
+    }
+    s->has_bad_settings = failed;
+}
+
 static void advance(struct supervisor *s)
 {
     if (s->has_round && atomic_load(&s->round_is_done)) {
         end_round(s);
     } else if (!s->has_round && clock_ms() >= s->round_ms) {
+        refresh_settings(s);
         atomic_store(&s->round_is_done, false);
         s->round.is_stopped = s->child == 0;
         s->has_round = thread_start(&s->thread, run_round, s) == 0;

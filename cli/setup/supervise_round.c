@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "cli/files/file_replace.h"
+#include "cli/setup/auto_init.h"
 #include "cli/setup/census.h"
 #include "cli/setup/container_volume.h"
 #include "node/pki/join_secret.h"
@@ -120,6 +121,27 @@ static void prepare_duty(const struct container *c, const struct container_volum
     }
 }
 
+/* The command checks all of this again, while the other containers can see it. */
+static bool may_init(const struct container *c, const struct container_volume *volume,
+                     struct census *census, struct supervise_round *out)
+{
+    bool all_are_empty = out->duty == WAIT_FOR_INIT;
+
+    if (!c->auto_init || c->n_before != 0) {
+        return false;
+    }
+    if (out->duty == WAIT_FOR_REPETITION && volume->is_auto_init) {
+        all_are_empty = census_take(census, c, NULL, &out->reason) == 0 &&
+                        census->outlook == OUTLOOK_EMPTY;
+    }
+    if (!all_are_empty || auto_init_check(c, &out->reason) != 0) {
+        return false;
+    }
+    err_set(&out->reason, ERR_BUSY,
+            "all volumes are empty, so kvd init runs automatically");
+    return true;
+}
+
 void supervise_round_run(const struct container *c, struct supervise_round *out)
 {
     struct census *census = mem_zero(sizeof(*census));
@@ -154,6 +176,7 @@ void supervise_round_run(const struct container *c, struct supervise_round *out)
     if (out->duty == DUTY_RUN) {
         check_rivals(c, &volume, census, out);
     }
+    out->may_init = may_init(c, &volume, census, out);
     out->is_alone = volume.is_alone;
     container_volume_close(&volume);
     free(census);

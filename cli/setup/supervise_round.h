@@ -14,6 +14,7 @@ struct supervise_round {
     bool has_quorum;          /* another has a leader */
     bool has_rival;           /* with DUTY_RUN: that leader is another cluster's */
     bool is_alone;            /* see container_volume.h */
+    bool may_init;            /* all conditions of an automatic kvd init hold */
     struct token token;
     struct err reason; /* for the operator; with DUTY_RUN, only if has_rival */
 };

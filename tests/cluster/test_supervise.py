@@ -90,6 +90,8 @@ class Supervise(unittest.TestCase):
                 ("KVD_JOIN_ADDRESSES", "https://a", "not a host name"),
                 ("KVD_JOIN_ADDRESSES", "a,a:2379", "different addresses"),
                 ("KVD_JOIN_ADDRESSES", "a,b", "exactly one entry"),
+                ("KVD_JOIN_ADDRESSES_FILE", "/missing", "ADDRESSES_FILE: .*/missing"),
+                ("KVD_AUTO_INIT", "once", "true or false"),
                 ("KVD_JOIN_DIR", "member", "absolute"),
                 ("KVD_ADVERTISE_CLIENT_URLS", "https://kvd:2379", "CLIENT_URLS .* unset it"),
                 ("ETCD_DATA_DIR", "/data", "ETCD_DATA_DIR .* unset it"),
