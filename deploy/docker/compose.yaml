@@ -1,9 +1,9 @@
 # A cluster on one machine, with mutual TLS, authentication and backups:
 #
-#   docker compose up -d
-#   docker compose exec kvd-0 kvd init
+#   KVD_AUTO_INIT=true docker compose up -d --wait
 #
-# See docs/containers.md, also before you apply a change: "up" restarts all members at once.
+# Apply changes with ./rolling-restart, because "up" restarts all members at once.
+# See docs/containers.md.
 
 name: kvd-cluster  # not kvd, which is the project of ../compose/compose.yaml
 
@@ -11,7 +11,7 @@ x-member: &member
   image: kvd  # built from deploy/container/Dockerfile
   pull_policy: never
   command: [supervise]
-  environment:  # also takes server options, such as KVD_QUOTA_BACKEND_BYTES
+  environment: &environment  # also takes server options, such as KVD_QUOTA_BACKEND_BYTES
     KVD_JOIN_ADDRESSES: ${MEMBERS:-kvd-0,kvd-1,kvd-2}
     KVD_JOIN_SECRET_FILE: /join/secret  # created by the first container; grants full access
     KVD_BACKUP_DIR: /backups
@@ -30,6 +30,9 @@ services:
   kvd-0:
     <<: *member
     hostname: kvd-0
+    environment:
+      <<: *environment
+      KVD_AUTO_INIT:  # from the shell or .env; only here, so that a change spares the others
     ports: ["127.0.0.1:${PORT_PREFIX:-2379}0:2379"]
     volumes: ["data-0:/var/lib/kvd", "backups:/backups", "join:/join", "/var/tmp"]
   kvd-1:
