@@ -11,12 +11,13 @@ from support import ROOT
 import machine
 
 RELEASE = "4ace5aba"  # 0.5.0, whose Compose file and manifest must keep working
+FIRST_CHART = "93147cc2"  # 0.6.0
 CHECKOUT = "/work/kvd"
 CONTROL = "Package: %s\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: test\n"
 
 
-def released(name):
-    return subprocess.run(["git", "show", "%s:%s" % (RELEASE, name)], cwd=ROOT, check=True,
+def released(name, commit=RELEASE):
+    return subprocess.run(["git", "show", "%s:%s" % (commit, name)], cwd=ROOT, check=True,
                           capture_output=True, text=True, timeout=60).stdout
 
 
@@ -44,17 +45,22 @@ def build(tag, programs, dockerfile):
         docker build --build-context build=stage -t kvd:%s context""" % (top, tag))
 
 
+def install_release(tag, commit):
+    """Creates kvd:TAG, and copies that version's deploy/ to /work/TAG."""
+    if machine.run("docker image inspect kvd:" + tag).returncode != 0:
+        subprocess.run([os.path.join(ROOT, "tests/compat/build"), commit], check=True, timeout=3600)
+        tree = os.path.join(ROOT, "build", "released", commit)
+        shutil.copytree(tree + "/deploy", machine.path("/work/" + tag), dirs_exist_ok=True)
+        build(tag, tree + "/build", released("deploy/container/Dockerfile", commit))
+
+
 def install():
-    """Creates kvd:current, the same as another image kvd:next, and kvd:released. Also installs
-    deploy/, kvd and kvctl on the machine."""
-    subprocess.run([os.path.join(ROOT, "tests/compat/build"), RELEASE], check=True, timeout=3600)
+    """Creates kvd:current, and the same as another image kvd:next. Also installs deploy/, kvd and
+    kvctl on the machine."""
     shutil.copytree(os.path.join(ROOT, "deploy"), machine.path(CHECKOUT + "/deploy"),
                     dirs_exist_ok=True)
     with open(os.path.join(ROOT, "deploy/container/Dockerfile"), encoding="utf-8") as file:
         build("current", os.path.join(ROOT, "build"), file.read())
-    if machine.run("docker image inspect kvd:released").returncode != 0:
-        build("released", os.path.join(ROOT, "build", "released", RELEASE, "build"),
-              released("deploy/container/Dockerfile"))
     machine.must("""
         printf 'FROM kvd:current\\nLABEL built=%s\\n' $EPOCHSECONDS | docker build -t kvd:next -
         install /work/images/current/*/usr/bin/* /work/bin""")

@@ -4,6 +4,7 @@ Each can run alone. It takes over the cluster of the previous one if that passed
 creates a cluster.
 """
 
+import contextlib
 import functools
 import os
 import re
@@ -15,7 +16,8 @@ from scenario import THREE
 
 FIVE = (*THREE, "kvd-3", "kvd-4")
 HOLDER = """kvctl lock /app/lock -- sh -c 'echo held >/tmp/holder
-    while [ -e /tmp/holder ]; do sleep 1; done; kvctl put /app/fenced v --fence "$KVD_FENCE"'"""
+    while [ -e /tmp/holder ]; do kvctl put /app/during v >/dev/null || exit; sleep 1; done
+    kvctl put /app/fenced v --fence "$KVD_FENCE"'"""
 
 
 def on_a_cluster(test):
@@ -34,7 +36,7 @@ def on_a_cluster(test):
 
 class Scenarios:
     """For a Scenario that also has the page's heading for its engine, remove_all(),
-    connect_application(), deliver_files() and apply_next_image()."""
+    connect_application(), deliver_files() and upgrade()."""
 
     def reusable(self):
         return machine.path("/work/reusable-" + self.heading.replace(" ", "-"))
@@ -44,8 +46,17 @@ class Scenarios:
 
     def create(self):
         self.remove_all()
+        self.must(*self.steps(self.heading))
+        self.assert_ready(*THREE)
+        self.connect()
+
+    def assert_ready(self, *names):
+        """Without waiting: the command has done that."""
+        self.assertEqual({name: one.is_ready for name, one in self.containers().items()},
+                         dict.fromkeys(names, True))
+
+    def connect(self):
         self.must("rm -rf ~/kvd-keys")
-        self.follow(self.heading)
         self.follow("Save the CA key")
         self.follow("Connect an application")
         self.connect_application()
@@ -70,23 +81,33 @@ class Scenarios:
         self.assertEqual(self.members(), before)
         self.check()
 
-    @on_a_cluster
-    def test_rolling_upgrade_under_a_held_lock(self):
+    @contextlib.contextmanager
+    def rolling(self):
+        """The block must replace every container, while a lock holder's writes all succeed."""
         before, members = self.identities(), self.members()
         with ThreadPoolExecutor() as pool:
             holder = pool.submit(self.client, HOLDER, 3 * machine.SECONDS)
             try:
                 self.wait("the lock is held", lambda: self.client("cat /tmp/holder"))
-                self.apply_next_image()
-                self.assertEqual(self.identities(), before)
-                self.follow("Restart one member at a time")
-                self.await_ready(*THREE)
+                yield
+                self.assert_ready(*THREE)
             finally:
                 self.client("rm -f /tmp/holder")
             self.assertEqual(holder.result(), "OK\n")
         self.assertFalse(set(before.values()) & set(self.identities().values()))
         self.assertEqual(self.members(), members)
         self.check()
+
+    @on_a_cluster
+    def test_rolling_upgrade_under_a_held_lock(self):
+        with self.rolling():
+            self.upgrade()
+
+    def assert_old_clients_refuse(self):
+        self.await_members(*THREE)
+        self.assertEqual(self.must("on kvd-0 kvctl get /app/ --prefix"), "")
+        with self.assertRaisesRegex(AssertionError, "certificate"):
+            self.read_keys()
 
     @on_a_cluster
     def test_one_volume_lost(self):
@@ -141,26 +162,27 @@ class Scenarios:
     @on_a_cluster
     def test_scaling_up_down_and_up_again(self):
         grow, join = self.steps("Scale up")
-        self.perform(grow)
+        before = self.identities()
+        self.must(grow)
+        self.assert_ready(*FIVE)
         self.check(*FIVE)
         self.follow("Scale down")
         self.check()
 
-        self.perform(grow)
-        self.await_waiting("run kvd join", "kvd-3", "kvd-4")
-        self.perform(join)
+        with ThreadPoolExecutor() as pool:
+            growing = pool.submit(self.must, grow)
+            self.await_waiting("run kvd join", "kvd-3", "kvd-4")
+            self.must(join)
+            growing.result()
         self.check(*FIVE)
-        self.follow("Restart one member at a time")
-        self.check(*FIVE)
-
         self.follow("Scale down")
-        self.follow("Restart one member at a time")
         self.check()
+        self.assertEqual(self.identities() == before, self.heading == "Kubernetes")
 
     @on_a_cluster
     def test_a_second_cluster(self):
         before = self.members()
-        self.follow("Run several clusters")
+        self.must(*self.steps("Run several clusters"))
         self.assertEqual(self.on_other("kvctl get /app/ --prefix"), "")
         self.assertEqual(len(self.on_other("kvctl member list").splitlines()), 3)
         self.assertNotIn(self.on_other("sha256sum /join/secret"), self.join_secrets())

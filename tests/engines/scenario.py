@@ -17,13 +17,16 @@ import report
 
 THREE = ("kvd-0", "kvd-1", "kvd-2")
 MANAGED, MANUAL = "containers.md", "containers-external-ca.md"
+REFERENCE = "containers-reference.md"  # counts as a part of MANAGED
 IMAGES = {"registry.example.com/kvd:1": "kvd:current", "registry.example.com/kvd:2": "kvd:next"}
 
 
 def blocks(page, heading, language="sh"):
     """The code blocks between this heading and the next one of any level."""
-    with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as file:
-        text = file.read()
+    text = ""
+    for name in (page, REFERENCE) if page == MANAGED else (page,):
+        with open(os.path.join(ROOT, "docs", name), encoding="utf-8") as file:
+            text += file.read()
     (section,) = re.findall(r"^#+ %s\n(.*?)(?=^#+ |\Z)" % heading, text, re.MULTILINE | re.DOTALL)
     for example, image in IMAGES.items():
         section = section.replace(example, image)

@@ -11,7 +11,7 @@ import images
 import machine
 import managed
 import scenario
-from scenario import MANAGED, THREE
+from scenario import THREE
 
 
 class Docker(scenario.Scenario):
@@ -64,14 +64,50 @@ class Managed(managed.Scenarios, Docker):
 
     deliver_files = connect_application
 
-    def apply_next_image(self):
+    def upgrade(self):
         self.must("docker tag kvd:next kvd")
+        self.must(*self.steps("Restart and upgrade"))
 
     def on_other(self, command):
         return self.must("docker compose -p other exec -T kvd-0 " + command)
 
     def remove_other(self):
         self.must("docker compose -p other down --volumes")
+
+    @managed.on_a_cluster
+    def test_the_restart_script_stops_no_second_member(self):
+        before = self.identities()
+        self.must("docker compose pause kvd-2")
+        self.refused("./rolling-restart", "rolling-restart: kvd-")
+        self.must("docker compose unpause kvd-2")
+        self.check()
+        self.must("docker rmi kvd")
+        self.refused("./rolling-restart", "No such image")
+        self.must("docker tag kvd:current kvd")
+        self.assertEqual(self.identities(), before)
+
+        self.refused("MEMBERS=wrong ./rolling-restart", "kvd-0 did not become healthy")
+        self.must("docker compose up -d --wait kvd-0")
+        self.assertEqual(dict(self.identities().items() - before.items()).keys(), {"kvd-0"})
+        self.check()
+
+    def test_everything_lost(self):
+        self.create()
+        self.check()
+        self.perform("docker compose down --volumes\ndocker compose up -d")
+        self.await_waiting("run kvd init in one container", *THREE)
+        self.follow(self.heading)
+        self.assert_old_clients_refuse()
+
+    def test_upgrade_from_the_first_compose_file(self):
+        self.remove_all()
+        images.install_release("0.6.0", images.FIRST_CHART)
+        self.must("""docker tag kvd:0.6.0 kvd; cd /work/0.6.0/docker
+            docker compose up -d; on kvd-0 kvd init""")
+        self.connect()
+        self.check()
+        with self.rolling():
+            self.upgrade()
 
 
 class Manual(Docker):
@@ -86,11 +122,12 @@ class Manual(Docker):
                          yaml.safe_load(images.released("deploy/compose/compose.yaml")))
 
     def test_a_released_cluster_is_upgraded_recovered_and_moved(self):
+        images.install_release("released", images.RELEASE)
         self.must("docker tag kvd:released kvd")
         self.follow("Docker Compose")
         self.check()
         self.must("docker tag kvd:current kvd")
-        self.follow("Restart one member at a time", MANAGED)
+        self.follow("Restart one member at a time")
         self.assertEqual(self.must("docker ps -q --filter ancestor=kvd:current | wc -l"), "3\n")
         self.check()
 
@@ -140,6 +177,7 @@ class Single(Docker):
     def test_the_volume_of_a_released_container_is_kept(self):
         self.remove_all()
         (commands,) = self.steps("Docker")
+        images.install_release("released", images.RELEASE)
         start, put = commands.splitlines()
         self.must("docker tag kvd:released kvd\n" + start)
         self.await_health("kvd")

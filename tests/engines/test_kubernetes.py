@@ -26,8 +26,17 @@ PROGRAMS = {
     ("kubernetes-client", VERSION): ("kubectl",),
     ("kubernetes-helm", "4.2.0"): ("helm",),
     ("coredns", "1.8.4"): ("coredns",),
+    ("rclone", "1.73.3"): ("rclone",),
 }
 SPARE_VOLUMES = 12
+UPGRADE = "helm upgrade kvd deploy/helm --reuse-values --wait "
+RCLONE_CONFIG = """[s3]
+type = s3
+provider = Rclone
+endpoint = http://10.99.0.1:9000
+access_key_id = test
+secret_access_key = test
+"""
 
 
 def start_kubernetes():
@@ -39,8 +48,11 @@ def start_kubernetes():
                 shutil.copy(os.path.join(directory, name), machine.path("/work/bin"))
         shutil.copy(os.path.join(machine.HERE, "start-kubernetes"), machine.path("/work/bin"))
         machine.must("start-kubernetes")
-    machine.must("docker save kvd:current kvd:next |"
-                 "ctr -a /run/cri/socket -n k8s.io images import -")
+    load_images("kvd:current kvd:next")
+
+
+def load_images(names):
+    machine.must("docker save %s | ctr -a /run/cri/socket -n k8s.io images import -" % names)
 
 
 def provide_volumes():
@@ -64,7 +76,7 @@ def create(text):
 
 
 class Kubernetes(scenario.Scenario):
-    other_engine = r"\bdocker\b"
+    other_engine = r"\b(docker|rolling-restart)\b"
     namespace = None
 
     def setUp(self):
@@ -102,8 +114,8 @@ class Kubernetes(scenario.Scenario):
         machine.must("""
             rm -f /work/reusable-Kubernetes
             helm list -q | xargs -r helm uninstall
-            kubectl delete statefulsets,pods,pvc --all
-            kubectl delete secret app-kvd --ignore-not-found""")
+            kubectl delete statefulsets,jobs,pods,pvc --all
+            kubectl delete secret app-kvd kvd-rclone --ignore-not-found""")
         provide_volumes()
 
 
@@ -129,10 +141,10 @@ class Managed(managed.Scenarios, Kubernetes):
         self.wait("the application has the new files",
                   lambda: self.client("cat /kvd/ca.crt") == self.must("cat ~/kvd-keys/app/ca.crt"))
 
-    def apply_next_image(self):
+    def upgrade(self):
         secret = "kubectl get secret kvd-join -o jsonpath={.data}"
         before = self.must(secret)
-        self.follow("Restart and upgrade")
+        self.must(*self.steps("Restart and upgrade"))
         self.assertEqual(self.must(secret), before)
 
     def on_other(self, command):
@@ -141,21 +153,146 @@ class Managed(managed.Scenarios, Kubernetes):
     def remove_other(self):
         self.must("helm uninstall other\nkubectl delete pvc -l app.kubernetes.io/instance=other")
 
+    def deployed_revision(self):
+        history = json.loads(self.must("helm history kvd -o json"))
+        (revision,) = [one["revision"] for one in history if one["status"] == "deployed"]
+        return str(revision)
+
+    def revert(self):
+        (command,) = self.steps("Revert a failed upgrade")
+        self.must(command.replace("REVISION", self.deployed_revision()))
+
+    def assert_check_refuses(self, command, reason):
+        state = "kubectl get sts/kvd cm/kvd-supervisor --ignore-not-found " \
+                "-o jsonpath='{..generation} {..data}'"
+        before = self.must(state), self.identities()
+        self.refused(command, "kvd-check")
+        self.assertIn(reason, self.must("kubectl logs job/kvd-check || kubectl get events"))
+        self.assertEqual((self.must(state), self.identities()), before)
+
+    def test_upgrade_from_the_first_chart(self):
+        self.remove_all()
+        images.install_release("0.6.0", images.FIRST_CHART)
+        load_images("kvd:0.6.0")
+        self.perform("helm install kvd /work/0.6.0/helm --set image=kvd:0.6.0", "on kvd-0 kvd init")
+        self.connect()
+        self.check()
+        before = self.identities()
+        self.assert_check_refuses(UPGRADE + "--set updateStrategy=RollingUpdate,replicas=2",
+                                  "has 3 members")
+        self.must(UPGRADE)
+        self.assertEqual(self.identities(), before)
+        self.lose("kvd-2")  # the old image joins with the new template
+        self.check()
+        with self.rolling():
+            self.upgrade()
+        with self.rolling():
+            self.must("helm rollback kvd 1")
+            self.follow("Restart pods manually")
+
+    @managed.on_a_cluster
+    def test_rollback(self):
+        good = self.deployed_revision()
+        self.must(UPGRADE + "--set options.max-txn-ops=200")
+        with self.rolling():
+            self.must("helm rollback kvd %s --wait" % good)
+
+        before = self.identities()
+        self.refused(UPGRADE + "--timeout 60s --set options.max-txn-ops=many", "StatefulSet")
+        self.assert_check_refuses("helm rollback kvd --wait", "but 2 pods are ready")
+        self.revert()
+        self.assert_ready(*THREE)
+        self.assertEqual(dict(self.identities().items() - before.items()).keys(), {"kvd-2"})
+        self.check()
+
+    @managed.on_a_cluster
+    def test_the_check_refuses_before_any_change(self):
+        self.assert_check_refuses(UPGRADE + "--set replicas=2", "has 3 members")
+        self.assert_check_refuses(UPGRADE + "--set image=kvd:missing,imagePullPolicy=Never",
+                                  "kvd:missing")
+
+    @managed.on_a_cluster
+    def test_repair_of_the_lowest_pod(self):
+        before = self.identities()
+        self.perform(UPGRADE + "--set updateStrategy=OnDelete,options.max-txn-ops=many",
+                     "kubectl delete pod kvd-0")
+        self.assert_check_refuses(UPGRADE + "--set updateStrategy=RollingUpdate",
+                                  "but 2 pods are ready")
+        self.perform(UPGRADE + "--set options.max-txn-ops=null", "kubectl delete pod kvd-0")
+        self.check()
+        self.must(UPGRADE + "--set updateStrategy=RollingUpdate,autoInit=false")
+        self.wait("the pod has the setting",
+                  lambda: self.must("on kvd-0 cat /settings/auto-init") == "false")
+        self.must(UPGRADE + "--set autoInit=true")
+        self.assertEqual(dict(self.identities().items() - before.items()).keys(), {"kvd-0"})
+
+    def serve_bucket(self):
+        """Also builds a stand-in for rclone's image."""
+        values = yaml.safe_load(self.must("cat deploy/helm/values-off-site.yaml"))
+        image = values["extraInitContainers"][0]["image"]
+        machine.write("/work/kvd-keys/rclone.conf", RCLONE_CONFIG)
+        pid = machine.must("""
+            cd /work; rm -rf s3; mkdir -p s3/kvd; install -D bin/rclone images/rclone/rclone
+            printf 'FROM debian:trixie-slim\\nCOPY rclone /usr/local/bin/' |
+                docker build -t %s -f - images/rclone >&2
+            setsid rclone serve s3 s3 --addr 10.99.0.1:9000 --auth-key test,test &>s3.log &
+            echo $!""" % image)
+        self.addCleanup(machine.must, "kill " + pid)
+        load_images(image)
+
+    def await_off_site_copy(self):
+        header = json.loads(self.must("on kvd-0 kvctl get /app/k -w json"))["header"]
+        self.wait("the bucket is current", lambda: re.search(
+            r"%016x.*\n.* %d\n" % (header["cluster_id"], header["revision"]),
+            self.must("kvctl snapshot list /work/s3/kvd")))
+
+    def test_off_site_backups(self):
+        self.create()
+        self.serve_bucket()
+        self.follow("Copy backups off-site")
+        self.check()
+        self.await_off_site_copy()
+        discard, list_backups = self.steps("Discard an unwanted empty cluster")
+        install, restore = self.steps("Recover from the off-site copy")
+
+        def lose_everything():
+            provide_volumes()
+            self.perform(discard, install)
+            self.await_waiting("run kvd init in one container", *THREE)
+
+        lose_everything()
+        self.must(restore)
+        self.check()
+        self.await_off_site_copy()
+
+        lose_everything()
+        self.must(UPGRADE + "--set autoInit=true")
+        self.assert_old_clients_refuse()
+        self.await_off_site_copy()
+        lose_everything()
+        self.refused(restore, "several clusters")
+        ends = re.findall(r"^(/\S+).*\n(?:  .*\n)*  .* (\d+)$", self.must(list_backups), re.M)
+        best = max(ends, key=lambda end: int(end[1]))[0]
+        self.must(restore.replace("--from /var/tmp/off-site", "--from " + best))
+        self.check()
+
     def test_values(self):
         self.remove_all()
         machine.write("/work/values.yaml", yaml.safe_dump({
-            "image": "kvd:current", "replicas": 1, "existingSecret": "own",
+            "image": {"repository": "kvd", "tag": "current"}, "replicas": 1,
+            "existingSecret": "own", "updateStrategy": "RollingUpdate",
+            "nodeSelector": {"kubernetes.io/os": "linux"}, "networkPolicy": {"enabled": True},
+            "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+            "podSecurityContext": {"runAsUser": 1234, "runAsGroup": 0, "fsGroup": 1234},
             "antiAffinity": "required", "options": {
                 "quota-backend-bytes": 2 ** 32, "cert-hosts": ["kvd.example.com", "192.0.2.1"],
                 "backup-sync": "echo $$ $(KVD_BACKUP_DIR)"}}))
-        self.refused("helm template deploy/helm --set options.backup-dir=/b", "set by the chart")
-        self.refused("helm template deploy/helm --set antiAffinity=hard", "preferred or required")
-        self.refused("helm template deploy/helm --set replicas=three", "must be a number")
-        for option in ("options", "options.max-txn-ops"):
-            self.assertNotIn("null", self.must("helm template deploy/helm --set %s=null" % option))
+        self.must("kubectl taint node node dedicated:NoSchedule")
+        self.addCleanup(machine.must, "kubectl taint node node dedicated-")
         self.perform("kubectl create secret generic own --from-literal secret=%s\n"
                      "helm install kvd deploy/helm -f /work/values.yaml" % os.urandom(32).hex(),
-                     "on kvd-0 kvd init")
+                     UPGRADE + "--set autoInit=true")
+        self.assertEqual(self.must("on kvd-0 id -u"), "1234\n")
 
         self.assertNotIn("kvd-join", self.must("kubectl get secrets"))
         self.assertEqual(self.must("on kvd-0 printenv KVD_QUOTA_BACKEND_BYTES KVD_BACKUP_SYNC"),
