@@ -52,7 +52,8 @@ static void warn_alone(struct rollout_slot *slot, const char *shared)
     slot->may_be_alone = false;
 }
 
-/* The report for a lower layer is named after its host and that host's last prefix. */
+/* The report for a lower layer is named after its host and that host's last prefix. That
+ * of a stopped host has no lease. */
 static bool is_alone(const struct rollout_slot *slot, const struct kvd_result *reports,
                      size_t folder_len)
 {
@@ -66,7 +67,7 @@ static bool is_alone(const struct rollout_slot *slot, const struct kvd_result *r
         const char *slash = memchr(name, '/', len);
         size_t name_len = slash != NULL ? (size_t)(slash - name) : len;
 
-        if (len == 0 || *name == '.' ||
+        if (len == 0 || *name == '.' || reports->kvs[i].lease == 0 ||
             slice_eq(slice_of(name, name_len), slice_str(slot->options->host.name))) {
             continue;
         }
