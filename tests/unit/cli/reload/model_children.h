@@ -6,6 +6,7 @@
  *     typo    the check rejects any files while these are installed
  *     crash   the program fails
  *     late    with "crash": it does so shortly before the end of its trial
+ *     leak    the program fails a few seconds after its trial
  *     wedge   the program fails, and for a while with any other files too
  *     hang    an --each command takes HANG_MS */
 #ifndef KVD_TESTS_UNIT_CLI_RELOAD_MODEL_CHILDREN_H
@@ -46,12 +47,15 @@ struct machine {
     bool ending;
     int signal; /* for kvctl */
 
-    int64_t check_ms;   /* in addition to a random time */
-    int64_t startup_ms; /* until the program handles --signal */
-    bool flaps;         /* the next check fails */
-    bool sick;          /* every check fails */
-    bool litters;       /* the check adds a file */
-    int64_t wedged_ms;  /* until then */
+    int64_t check_ms;       /* in addition to a random time */
+    int64_t startup_ms;     /* until the program handles --signal */
+    bool flaps;             /* the next check fails */
+    bool sick;              /* every check fails */
+    bool litters;           /* the check adds a file */
+    int64_t wedged_ms;      /* until then */
+    const char *fails_with; /* a word that acts like "crash" on this host; or NULL */
+    int n_crashes;
+    int64_t cut_ms; /* when it last lost power */
     struct process processes[CHECK_PID + 1];
     struct files seen;   /* by the program */
     struct files worked; /* with these it has last exited with 0 */
@@ -112,6 +116,12 @@ static void end_process(struct process *process, int64_t within_ms, int code)
     }
 }
 
+static bool crashes_with(struct files files)
+{
+    return has(files, "crash") ||
+           (here()->fails_with != NULL && has(files, here()->fails_with));
+}
+
 static void show_program(void)
 {
     struct machine *m = here();
@@ -123,12 +133,14 @@ static void show_program(void)
     }
     m->seen = files;
     m->wedged_ms = has(files, "wedge") ? now_ms + WEDGE_MS : m->wedged_ms;
-    if (has(files, "crash") || now_ms < m->wedged_ms ||
+    if (crashes_with(files) || now_ms < m->wedged_ms ||
         (m->options.each && fails(FAULT_COMMAND))) {
         end_process(program, has(files, "late") ? m->options.settle_ms - 100 : draw(200),
                     1);
     } else if (m->options.each) {
         end_process(program, has(files, "hang") ? HANG_MS : draw(200), 0);
+    } else if (has(files, "leak")) {
+        end_process(program, m->options.settle_ms + 1000 + draw(4000), 1);
     }
 }
 
@@ -146,6 +158,7 @@ static void note_exit(int code)
         m->n_unjust += !same_files(now, m->worked) && !same_files(now, m->failed);
         m->blamed |= !m->options.each || m->n_unjust > 1;
     }
+    m->n_crashes += code == 1;
     m->worked = code == 0 ? now : m->worked;
     m->failed = code == 1 ? now : (struct files){""};
 }

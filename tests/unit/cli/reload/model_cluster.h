@@ -194,7 +194,8 @@ static void restore(int64_t rev)
 
 static int reach(struct kvd_error *err)
 {
-    bool failed = fails(FAULT_CLUSTER);
+    bool failed =
+        (running->on_host && faults.offline[running->host]) || fails(FAULT_CLUSTER);
 
     pause_ms(failed ? 1000 : draw(20));
     return failed ? kvd_fail(err, KVD_NETWORK, "no endpoint responds") : 0;
@@ -273,7 +274,9 @@ static void *answer_publisher(const struct client_method *method, const void *me
 
     CHECK(method == &client_lease_time_to_live);
     res->grantedttl = LEASE_S;
-    res->ttl = LEASE_S - (now_ms - find_lease(request->id)->renewed_ms) / 1000;
+    res->ttl = find_lease(request->id) == NULL
+                   ? -1
+                   : LEASE_S - (now_ms - find_lease(request->id)->renewed_ms) / 1000;
     return res;
 }
 
@@ -381,6 +384,8 @@ static struct kvd_result *result_of(const struct change *found)
     *result = (struct kvd_result){.revision = cluster.rev, .kvs = kv};
     if (found != NULL) {
         kv->value = kvd_copy(arena, kvd_str(found->value));
+        kv->key = kvd_copy(arena, kvd_str(found->key));
+        kv->lease = found->lease;
         kv->mod_revision = found->rev;
         result->n_kvs = 1;
     }
@@ -417,14 +422,20 @@ FAKE(int, kvd_put)
         }
         rc = kvd_fail(err, KVD_REFUSED, "Put: " DENIED " (PermissionDenied)");
     }
+    if (rc == 0 && options != NULL && options->lease != 0 &&
+        find_lease(options->lease) == NULL) {
+        rc = kvd_fail(err, KVD_NOT_FOUND, "the lease does not exist");
+    }
     if (rc == 0) {
+        const struct change *previous = find(key.ptr);
+
         change_key(key.ptr, value.ptr); /* both end with a zero byte */
         history[cluster.n - 1].lease = options != NULL ? options->lease : 0;
         cluster.inherited = false;
         commit();
-    }
-    if (rc == 0 && out != NULL) {
-        *out = result_of(NULL);
+        if (out != NULL) {
+            *out = result_of(options != NULL && options->prev_kv ? previous : NULL);
+        }
     }
     return rc;
 }
@@ -542,12 +553,31 @@ FAKE(void, kvd_txn_free)(struct kvd_txn *txn)
     free(txn);
 }
 
-/* Only to revoke the lease, which is left to expire. */
+/* Only to revoke a lease. */
 FAKE(int, client_ask)
 (struct client *client, struct client_request *request, struct arena *arena, void *reply,
  struct err *err)
 {
-    return ERR_TIMEOUT;
+    const Etcdserverpb__LeaseRevokeRequest *revoke = (const void *)request->message;
+
+    CHECK(request->method == &client_lease_revoke);
+    if (reach(NULL) != 0) {
+        return ERR_TIMEOUT;
+    }
+    if (find_lease(revoke->id) == NULL) {
+        return ERR_NOT_FOUND;
+    }
+    find_lease(revoke->id)->id = 0;
+    for (size_t i = 0, n = cluster.n; i < n; i++) {
+        if (history[i].lease == revoke->id && is_visible(&history[i], cluster.rev)) {
+            char key[48];
+
+            memcpy(key, history[i].key, sizeof(key));
+            change_key(key, NULL);
+        }
+    }
+    commit();
+    return 0;
 }
 
 static bool is_granted(const struct kvd_lock *lock, uint32_t slots)

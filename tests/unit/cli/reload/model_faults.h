@@ -34,6 +34,7 @@ static struct {
     int per_mille;                 /* of all operations fail */
     bool no_exchange;              /* of directories, as on NFS */
     const char *unwritable;        /* a prefix of reports; or NULL */
+    bool offline[HOSTS];           /* the host cannot reach the cluster */
     int64_t n_operations;
     int64_t failing;         /* the number of an operation that fails */
     void (*exchanged)(void); /* called after a host has swapped two directories */

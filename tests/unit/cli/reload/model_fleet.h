@@ -11,6 +11,8 @@
  * 4. Neither the files that it replaces nor kvctl's own signal condemn a good change.
  * 5. --wait succeeds exactly when the reachable hosts have applied the change.
  * 6. A failure stays visible with its reason. A vanished host or an added file is none.
+ * 7. After stops, reboots and crashes, every host is listed, and one whose verdict is
+ *    "applied" serves its release.
  */
 #ifndef KVD_TESTS_UNIT_CLI_RELOAD_MODEL_FLEET_H
 #define KVD_TESTS_UNIT_CLI_RELOAD_MODEL_FLEET_H
@@ -30,6 +32,7 @@ struct observed {
     bool victim;      /* it has tried the bad change with a slot */
     int tries;        /* of the bad change */
     struct files wanted;
+    bool belied;      /* at the last sample, it did not serve what its verdict said */
     int64_t stale_ms; /* since then the files differ from `wanted` */
 };
 
@@ -78,7 +81,7 @@ static void observe_program(struct files files)
 {
     struct machine *m = here();
     bool bad = has(files, "crash") || has(files, "wedge");
-    bool reverts = !bad && (has(m->seen, "crash") || has(m->seen, "wedge"));
+    bool reverts = !bad && (crashes_with(m->seen) || has(m->seen, "wedge"));
     bool needs_slot = m->seen.text[0] != '\0' && !same_files(files, m->seen) && !reverts;
     int64_t trials = 0, victims = 0;
 
@@ -122,6 +125,9 @@ struct standing {
     bool failed;
     bool halted;
     bool lacks_reason;
+    bool listed;
+    enum host_verdict verdict; /* in /app; VERDICT_COUNT: it has no report */
+    struct name served;        /* the file that this verdict promises; or "" */
 };
 
 static bool names_reason(const char *text)
@@ -129,9 +135,21 @@ static bool names_reason(const char *text)
     return strstr(text, CHECK_ERROR) != NULL || strstr(text, "ended with 1") != NULL;
 }
 
+static void note_verdict(struct standing *standing, const struct host_info *info,
+                         struct arena *arena)
+{
+    standing->verdict = host_verdict(info);
+    if (standing->verdict == VERDICT_APPLIED || standing->verdict == VERDICT_RESTARTED) {
+        struct name base = join("/app/releases/", slice_text(info->assigned, arena));
+        const struct change *file = find(join(base.text, "/main").text);
+
+        standing->served = join(join("main=", file->value).text, ";");
+    }
+}
+
 static struct standing status_of_host(void)
 {
-    struct standing standing = {0};
+    struct standing standing = {.verdict = VERDICT_COUNT};
 
     for (size_t layer = 0; layer < 2; layer++) {
         struct arena arena = {.max = LIMIT_CLIENT_ARENA};
@@ -145,6 +163,10 @@ static struct standing status_of_host(void)
             const struct host_info *info = &hosts.items[i];
 
             if (strcmp(info->host.name, here()->name) == 0) {
+                if (layer == 0) {
+                    note_verdict(&standing, info, &arena);
+                }
+                standing.listed = true;
                 standing.reachable |= info->connected;
                 standing.has_reason |= info->why.len > 0;
                 standing.fails |=
@@ -199,10 +221,34 @@ static bool is_stale(void)
     return now_ms - observed()->stale_ms > STALE_MS;
 }
 
+/* The service of an --each command keeps the files of its last success. */
+static bool serves(const char *text)
+{
+    const struct machine *m = here();
+
+    return m->options.each ? has(m->worked, text)
+                           : m->processes[PROGRAM_PID].alive && has(m->seen, text);
+}
+
+/* A report may lag by one sample, and a power cut shows only in the report's age. */
+static void compare_verdict(void)
+{
+    struct standing standing = status_of_host();
+    bool silent = faults.offline[running->host] || now_ms < here()->cut_ms + AWAY_MS;
+    bool belied =
+        standing.served.text[0] != '\0' && !serves(standing.served.text) && !silent;
+
+    expect(standing.listed || now_ms < faults.until_ms[FAULT_SLOW_READ] + 1000,
+           "7: a host leaves the status");
+    expect(!belied || !observed()->belied, "7: a host does not serve what is applied");
+    observed()->belied = belied;
+}
+
 static void *observe_reports(void *unused)
 {
     for (; !fleet.ending; pause_ms(4000)) {
         for (running->host = 0; running->host < HOSTS; running->host++) {
+            compare_verdict();
             expect(!is_stale() || !looks_current() || !is_stale(),
                    "3: a host with stale files looks current");
             expect(!hangs() || !is_unlisted() || !hangs(),
@@ -308,8 +354,8 @@ static void release_good(void)
 
 static void take_host_away(void)
 {
-    stop_host();
     observed()->away = true;
+    stop_host_or_cut_power();
     observed()->trial_ms = 0;
 }
 
@@ -591,50 +637,6 @@ static void begin_fleet(int seed)
     start_hosts(options);
     before_program_reads = observe_program;
     faults.exchanged = observe_directory;
-}
-
-static void run_fleet(int seed)
-{
-    static void (*const episodes[])(void) = {release_good,
-                                             release_bad,
-                                             release_bad,
-                                             release_bad,
-                                             release_typo_or_hang,
-                                             change_key_value,
-                                             change_key_value,
-                                             change_key_value,
-                                             add_cache_file,
-                                             release_without_host,
-                                             replace_during_trial,
-                                             replace_during_trial,
-                                             try_bad_fix_on_failed_host,
-                                             try_bad_fix_on_failed_host};
-    pthread_t observer, busy;
-
-    begin_fleet(seed);
-    pause_ms(12000);
-    pthread_create(&observer, NULL, observe_reports, NULL);
-    pthread_create(&busy, NULL, change_busy_key, NULL);
-    for (int n = 3; n > 0; n--) {
-        running->host = (size_t)draw(HOSTS);
-        begin_change();
-        episodes[draw(ARRAY_LEN(episodes))]();
-        pause_ms(draw(3000));
-    }
-    begin_change();
-    fleet.busy_ms = 0;
-    pthread_join(busy, NULL);
-    verify(wait_for(0, true), "5: the fleet does not converge");
-    pause_ms(STALE_MS);
-    fleet.ending = true;
-    for (running->host = 0; running->host < HOSTS; running->host++) {
-        w.wanted = rendering();
-        verify(same_files(w.wanted, here()->seen), "5: --wait succeeds too early");
-        verify(!status_of_host().fails, "6: a host that has converged is a failure");
-    }
-    stop_hosts();
-    pthread_join(observer, NULL);
-    folder_remove(w.folder);
 }
 
 #endif

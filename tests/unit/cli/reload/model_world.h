@@ -203,7 +203,6 @@ static void start_host(void)
     pthread_create(&here()->service, NULL, run_service, NULL);
 }
 
-/* As after a crash, its reports remain. */
 static void stop_host(void)
 {
     struct machine *m = here();
@@ -214,6 +213,24 @@ static void stop_host(void)
     wake(&m->signal);
     pthread_join(m->service, NULL);
     m->signal = 0;
+}
+
+/* The cluster does not learn of this stop, so the reports remain. */
+static void cut_power(void)
+{
+    faults.offline[running->host] = true;
+    stop_host();
+    faults.offline[running->host] = false;
+    here()->cut_ms = now_ms;
+}
+
+static void stop_host_or_cut_power(void)
+{
+    if (draw(2) == 0) {
+        stop_host();
+    } else {
+        cut_power();
+    }
 }
 
 static void wipe(void)

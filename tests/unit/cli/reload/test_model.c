@@ -12,7 +12,7 @@
  * operation of the fixed run. SEED=N repeats one run and prints its log. */
 #include <criterion/criterion.h>
 
-#include "tests/unit/cli/reload/model_fleet.h"
+#include "tests/unit/cli/reload/model_restarts.h"
 
 #define SEEDS       40
 #define FLEET_SEEDS 16
@@ -152,7 +152,7 @@ static void edit_locally(void)
 
 static void reboot(bool wiped)
 {
-    stop_host();
+    stop_host_or_cut_power();
     if (wiped) {
         wipe();
     }
@@ -350,6 +350,56 @@ static int64_t run_fixed(int failing)
     return n_operations;
 }
 
+static void run_fleet(int seed)
+{
+    static void (*const episodes[])(void) = {release_good,
+                                             release_bad,
+                                             release_bad,
+                                             release_bad,
+                                             release_typo_or_hang,
+                                             change_key_value,
+                                             change_key_value,
+                                             change_key_value,
+                                             add_cache_file,
+                                             release_without_host,
+                                             replace_during_trial,
+                                             replace_during_trial,
+                                             try_bad_fix_on_failed_host,
+                                             try_bad_fix_on_failed_host,
+                                             release_past_stopped_host,
+                                             reboot_after_rejection,
+                                             crash_after_trial,
+                                             crash_after_trial,
+                                             crash_for_a_while,
+                                             roll_back_past_failing_host};
+    pthread_t observer, busy;
+
+    begin_fleet(seed);
+    pause_ms(12000);
+    pthread_create(&observer, NULL, observe_reports, NULL);
+    pthread_create(&busy, NULL, change_busy_key, NULL);
+    for (int n = 3; n > 0; n--) {
+        running->host = (size_t)draw(HOSTS);
+        begin_change();
+        episodes[draw(ARRAY_LEN(episodes))]();
+        pause_ms(draw(3000));
+    }
+    begin_change();
+    fleet.busy_ms = 0;
+    pthread_join(busy, NULL);
+    verify(wait_for(0, true), "5: the fleet does not converge");
+    pause_ms(STALE_MS);
+    fleet.ending = true;
+    for (running->host = 0; running->host < HOSTS; running->host++) {
+        w.wanted = rendering();
+        verify(same_files(w.wanted, here()->seen), "5: --wait succeeds too early");
+        verify(!status_of_host().fails, "6: a host that has converged is a failure");
+    }
+    stop_hosts();
+    pthread_join(observer, NULL);
+    folder_remove(w.folder);
+}
+
 static int number_in(const char *variable, int otherwise)
 {
     const char *text = getenv(variable);
@@ -406,7 +456,8 @@ static void restart_with(enum fault first, enum fault second)
     begin_run(FIXED);
     pass_time(3000);
     faults.until_ms[first] = faults.until_ms[second] = now_ms + 130000;
-    reboot(false);
+    cut_power();
+    start_host();
     pass_time(25000);
     put("/db/a", "two");
     pass_time(100000);
@@ -504,6 +555,30 @@ Test(model, a_host_that_may_not_report_in_one_layer_stays_reachable_in_the_other
     publish(0, "");
     pause_ms(AWAY_MS + 25000);
     require(status_of_host().reachable, "a host that waits for a slot is unreachable");
+    end_story();
+}
+
+Test(model, verdicts_are_true_after_stops_reboots_and_crash_loops)
+{
+    for (int each = 0; each < 2; each++) {
+        begin_story(LAYER_RELEASES, LAYER_NONE, each);
+        pause_ms(BOOT_MS);
+        release_past_stopped_host();
+        reboot_after_rejection();
+        crash_after_trial();
+        crash_for_a_while();
+        roll_back_past_failing_host();
+        end_story();
+    }
+}
+
+Test(model, a_second_attempt_does_not_hide_that_both_releases_have_failed)
+{
+    begin_story(LAYER_RELEASES, LAYER_NONE, false);
+    pause_ms(BOOT_MS);
+    here()->fails_with = "main=r1;";
+    publish(0, "latecrash");
+    watch_crashes(0, 5);
     end_story();
 }
 
