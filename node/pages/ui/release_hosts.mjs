@@ -3,13 +3,22 @@
 import {nameOf, plain} from "./bytes.mjs";
 import {h} from "./dom.mjs";
 import {ago, badge, counted, keyPath, table} from "./parts.mjs";
-import {isFailing} from "./releases_read.mjs";
+import {isAway, isFailing, lastVerdict, verdictOf} from "./release_verdict.mjs";
 
-// host.contact is the result of readContact, or undefined if the lease was not checked.
-const isAway = (host) => Boolean(host.contact?.away);
+const TOTALS = [
+    ["bad", "did not apply the release", ["rejected", "halted"]],
+    ["bad", "crashing", ["crashing"]],
+    ["bad", "with a name conflict", ["conflict"]],
+    ["bad", "not reporting", ["away", "away-failed"]],
+    ["warn", "stopped", ["stopped"]],
+    ["warn", "not updated yet", ["pending", "trying"]],
+    ["warn", "with different files", ["differs"]],
+    ["warn", "restarted after a failure", ["restarted"]],
+    ["good", "up to date", ["applied", "slow"]],
+];
 
 const rank = (host) =>
-    isFailing(host) ? 0 : isAway(host) ? 1 : host.state === "pending" || host.why ? 2 : 3;
+    isFailing(host) ? 0 : isAway(host) ? 1 : verdictOf(host) !== "applied" ? 2 : 3;
 
 export const worstFirst = (hosts) => [...hosts].sort((a, b) => rank(a) - rank(b));
 
@@ -18,15 +27,27 @@ export const running = (hosts, id) =>
 
 function drawState(host) {
     const [level, text, id] = {
-        runs: [host.why || isAway(host) ? "warn" : "good", "running", host.release],
+        runs: [verdictOf(host) === "applied" ? "good" : "warn", "running", host.release],
         pending: host.trying ? ["warn", "trying", host.trying] : ["warn", "not updated yet", ""],
         waits: ["warn", "waiting to apply", host.wanted],
         refused: ["bad", "refused", host.wanted],
         failed: ["bad", "failed to apply", host.wanted],
         unknown: ["bad", "no status for", host.wanted],
     }[host.state];
-    return [badge(level, text + " " + nameOf(id)), isAway(host) && badge("bad", "not reporting")];
+    return [
+        badge(level, text + " " + nameOf(id)),
+        host.failures > 0 &&
+            badge(
+                lastVerdict(host) === "restarted" ? "warn" : "bad",
+                counted(host.failures, "recent failure"),
+            ),
+        host.conflict && badge("bad", "name conflict"),
+        host.stopped ? badge("warn", "stopped") : isAway(host) && badge("bad", "not reporting"),
+    ];
 }
+
+const drawContact = (host) =>
+    isAway(host) && host.contact !== undefined && [" last report ", ago(host.contact.atMs)];
 
 const drawHost = (host) =>
     h(
@@ -35,7 +56,7 @@ const drawHost = (host) =>
         h("th", {scope: "row"}, h("a", {href: keyPath(host.key)}, nameOf(host.name))),
         h("td", {}, drawState(host)),
         h("td", {}, nameOf(host.release) || "none"),
-        h("td", {}, plain(host.why), isAway(host) && [" last report ", ago(host.contact.atMs)]),
+        h("td", {}, plain(host.why), drawContact(host)),
     );
 
 export const drawHosts = (hosts) =>
@@ -49,14 +70,9 @@ export function drawTotals(hosts) {
     if (hosts.length === 0) {
         return h("p", {class: "quiet"}, "No host follows this prefix with kvctl reload.");
     }
-    const here = hosts.filter((host) => !isAway(host));
-    const inState = (state) => here.filter((host) => host.state === state).length;
-    const totals = [
-        ["bad", here.filter(isFailing).length, "did not apply the release"],
-        ["bad", hosts.length - here.length, "not reporting"],
-        ["warn", inState("pending"), "not updated yet"],
-        ["good", inState("runs"), "up to date"],
-    ];
+    const verdicts = hosts.map(verdictOf);
+    const count = (some) => verdicts.filter((verdict) => some.includes(verdict)).length;
+    const totals = TOTALS.map(([level, text, some]) => [level, count(some), text]);
     return h(
         "p",
         {class: "totals"},

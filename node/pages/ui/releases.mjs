@@ -12,9 +12,9 @@ import {
     releaseLink,
     serviceView,
 } from "./release_service.mjs";
+import {isFailing} from "./release_verdict.mjs";
 import {
     bytesOf,
-    isFailing,
     readService,
     serviceFinder,
     serviceOf,

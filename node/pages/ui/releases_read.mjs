@@ -5,9 +5,9 @@ import {call, readPage} from "./api.mjs";
 import {fromText, textOf} from "./bytes.mjs";
 import {nowMs} from "./parts.mjs";
 import {covers, prefixEnd, within} from "./ranges.mjs";
+import {isSilent} from "./release_verdict.mjs";
 import {readAll, scanner} from "./scan.mjs";
 
-const AWAY_MS = 60e3;
 const MANIFEST_VERSIONS = 5; // searched for the modes of a file whose release was deleted
 
 const prefixRange = (prefix) => [prefix, prefixEnd(prefix)];
@@ -68,8 +68,10 @@ function assigned(name, labels, pointers) {
 }
 
 // The states are those of kvctl release status -w json.
-function hostOf(name, kv, pointers) {
-    const report = objectOf(kv.value);
+function hostOf(name, kv, pointers, stopLeases) {
+    const stored = objectOf(kv.value);
+    const stopped = stored.state === "stopped" && stored.last?.constructor === Object;
+    const report = stopped ? stored.last : stored;
     const [release, wanted, trying] = [report.release, report.wanted, report.trying].map(bytesOf);
     const ids = assigned(name, listOf(report.labels).map(bytesOf), pointers);
     const known = ["runs", "refused", "failed", "waits"].includes(report.state);
@@ -79,11 +81,21 @@ function hostOf(name, kv, pointers) {
         !(unread || (ids.length > 0 ? ids : [""]).includes(wanted)) ||
         (report.state === "runs" && release !== wanted);
     const state = pending ? "pending" : known ? report.state : "unknown";
-    const why = stringOf(report.why);
-    return {name, key: kv.key, lease: kv.lease, release, wanted, trying, why, state};
+    return {
+        name,
+        key: kv.key,
+        lease: kv.lease || (stopped ? stopLeases.get(name) : undefined),
+        assigned: ids.filter(Boolean),
+        release,
+        wanted,
+        trying,
+        state,
+        stopped,
+        why: stringOf(report.why),
+        failures: Number.isInteger(report.failures) ? Math.max(report.failures, 0) : 0,
+        conflict: report.conflict === true,
+    };
 }
-
-export const isFailing = (host) => host.state !== "runs" && host.state !== "pending";
 
 // A host renews its lease every 20 seconds, so the time left shows when it last reported.
 export async function readContact(host) {
@@ -91,7 +103,7 @@ export async function readContact(host) {
         ? await call("lease/timetolive", {ID: host.lease})
         : {};
     const ageMs = Number(TTL) < 0 ? null : (Number(grantedTTL) - Number(TTL)) * 1000;
-    return {away: ageMs === null || ageMs >= AWAY_MS, atMs: ageMs === null ? 0 : nowMs() - ageMs};
+    return {away: isSilent(ageMs), atMs: ageMs === null ? 0 : nowMs() - ageMs};
 }
 
 // ---- one service ----
@@ -119,9 +131,12 @@ export async function readService(prefix, ranges, adjacent, read = readPage) {
             .filter(({key}) => key === current || key.startsWith(current + "@"))
             .map(({key, value}) => [key.slice(current.length + 1), idOf(value)]),
     );
+    const leases = reports + ".lease/"; // the record of a stop expires with its key there
+    const stopLeases = new Map(under(leases).map((kv) => [kv.key.slice(leases.length), kv.lease]));
     const hosts = under(reports)
         .filter(({key}) => key[reports.length] !== ".") // locks and stop markers
-        .map((kv) => hostOf(kv.key.slice(reports.length), kv, pointers));
+        .map((kv) => hostOf(kv.key.slice(reports.length), kv, pointers, stopLeases))
+        .filter((host) => !host.stopped || host.lease);
     return {
         prefix,
         pointers: may(current) ? pointers : null,

@@ -12,7 +12,8 @@ const {grouped, readChanges} = await from("changes");
 const {finder} = await from("find");
 const {assess, membersOf, timelineOf} = await from("health");
 const {compareFiles} = await from("release_files");
-const {isFailing, readService, releaseFinder, serviceFinder} = await from("releases_read");
+const {isFailing, isSilent, verdictOf} = await from("release_verdict");
+const {readService, releaseFinder, serviceFinder} = await from("releases_read");
 const {restorableOf} = await from("restorable");
 const {readAll} = await from("scan");
 
@@ -32,7 +33,7 @@ function store(keys) {
 // A store of [key, value] pairs that answers as readPage does. A page holds at most `most` keys.
 function pagedStore(pairs, most = Infinity) {
     const kvs = pairs
-        .map(([key, value = ""], i) => ({key, value, create_revision: i + 1}))
+        .map(([key, value = "", lease], i) => ({key, value, lease, create_revision: i + 1}))
         .sort((a, b) => (a.key < b.key ? -1 : 1));
     const read = async ([low, high], limit) => {
         read.asked++;
@@ -289,6 +290,38 @@ const tests = {
         );
         await finder.more(20);
         assert.deepEqual(finder.ids(service).join(" "), "v7 v8 v6 v5 v4 v3 v2 v1 v0");
+    },
+
+    async "the console and kvctl reach the same verdicts"() {
+        const file = new URL("../../cli/release/verdicts.json", import.meta.url);
+        for (const vector of JSON.parse(readFileSync(file, "utf8"))) {
+            const {report, pointers = {"": "v2"}, age_s: age = 0} = vector;
+            const read = pagedStore([
+                ["/app.hosts/web-1", JSON.stringify(report), "7"],
+                ...Object.entries(pointers).map(([who, id]) => [
+                    "/app/current" + (who && "@" + who),
+                    `/app/releases/${id}/`,
+                ]),
+            ]);
+            const [host] = (await readService("/app", all(), true, read)).hosts;
+            const contact = {away: isSilent(age === null ? null : age * 1000)};
+            assert.equal(verdictOf({...host, contact}), vector.verdict, vector.case);
+        }
+    },
+
+    async "a stopped host is listed until its lease ends"() {
+        const record = JSON.stringify({state: "stopped", last: {}});
+        const read = pagedStore([
+            ["/app.hosts/.lease/listed", "", "7"],
+            ["/app.hosts/.lease/retired", "", "8"],
+            ["/app.hosts/expired", record],
+            ["/app.hosts/listed", record],
+        ]);
+        const {hosts} = await readService("/app", all(), true, read);
+        assert.deepEqual(
+            hosts.map(({name, lease}) => [name, lease]),
+            [["listed", "7"]],
+        );
     },
 
     async "every host report counts, and one request reads a service"() {
