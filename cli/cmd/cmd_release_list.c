@@ -15,6 +15,16 @@
 
 /* ---- list ---- */
 
+static void append_hosts(char **state, const char *what, int64_t n)
+{
+    if (n > 0) {
+        char *text = mem_printf("%s %" PRId64 " host%s", what, n, n == 1 ? "" : "s");
+
+        report_append(state, text, slice_str(""));
+        free(text);
+    }
+}
+
 /* Describes a release's pointers and problems: "current, @canary", "rolled back". */
 static char *state_text(const struct catalog *catalog, const struct release_info *info,
                         bool modified)
@@ -36,6 +46,12 @@ static char *state_text(const struct catalog *catalog, const struct release_info
     if (modified) {
         report_append(&state, "modified", slice_str(""));
     }
+    if (!catalog_is_live(&catalog->pointers, info->id)) {
+        struct release_step outcome = catalog_outcome(&catalog->pointers, info->id);
+
+        append_hosts(&state, "ran on", outcome.ran);
+        append_hosts(&state, "rejected by", outcome.rejected);
+    }
     return state;
 }
 
@@ -53,6 +69,8 @@ static void json_release(struct json *j, const struct catalog *catalog,
                          const struct release_info *info,
                          const struct last_writer *writer, bool modified)
 {
+    struct release_step outcome = catalog_outcome(&catalog->pointers, info->id);
+
     json_open_object(j);
     report_json_id(j, "id", info->id);
     last_writer_json(writer, j);
@@ -83,6 +101,12 @@ static void json_release(struct json *j, const struct catalog *catalog,
         }
     }
     json_close_array(j);
+    if (outcome.from.len > 0) {
+        json_name(j, "ran");
+        json_int(j, outcome.ran);
+        json_name(j, "rejected");
+        json_int(j, outcome.rejected);
+    }
 }
 
 static enum exit_code run_list(struct session *session, const void *values,
@@ -146,7 +170,8 @@ const struct command command_release_list = {
                "message. Wherever a command expects a release ID, you can give a unique\n"
                "prefix of the ID, of the part after its dash, or of the release's\n"
                "sha256. The state modified means that files were changed after the\n"
-               "release was stored.\n\n"
+               "release was stored. The state of a replaced release says how many hosts\n"
+               "ran or rejected it, if the switch could read their reports.\n\n"
                "Example:\n"
                "  kvctl release list /app\n",
     .args_min = 1,

@@ -27,6 +27,8 @@ struct switch_options {
 #define FIELD(name) offsetof(struct switch_options, name)
 #define NO_RELEASE  "none"
 
+#define ROLLBACK_ATTEMPTS 3
+
 /* ---- shared ---- */
 
 static void print(struct session *session, const struct switching *done, int64_t revision)
@@ -105,6 +107,7 @@ static int send(struct session *session, const struct catalog *catalog,
             return rc;
         }
     }
+    hosts_record_outcomes(&plan->record, catalog->client, &catalog->pointers);
     do {
         struct txn_build txn;
 
@@ -343,11 +346,11 @@ static const struct release_pointer *newest(const struct release_pointers *point
 
 /* Selects the target and verifies that it has the files that the hosts ran. */
 static int find_target(const struct catalog *catalog, const char *prefix,
-                       struct slice bad, struct arena *arena,
+                       struct slice bad, bool named, struct arena *arena,
                        const struct release_info **info, struct release_name *to,
                        struct err *err)
 {
-    struct rollback_target target = rollback_target(catalog);
+    struct rollback_target target = rollback_target(catalog, named);
     char *id = switching_id_text(target.info != NULL ? target.info->id : bad);
     int rc;
 
@@ -400,57 +403,164 @@ static void explain_withdrawal(const struct switching *done)
     free(assigned);
 }
 
-static int roll_back(struct session *session, const char *prefix,
-                     const struct switch_options *options, struct switching *plan,
-                     struct err *err)
+static void explain_skipped(const struct catalog *catalog,
+                            const struct release_info *target)
+{
+    const struct release_info *previous = rollback_target(catalog, false).info;
+
+    if (target != NULL && previous != target) {
+        char *id = switching_id_text(previous->id);
+
+        fprintf(stderr, "note: skipped %s, which hosts rejected and none ran\n", id);
+        free(id);
+    }
+}
+
+static int withdraw(struct session *session, const char *prefix,
+                    const struct catalog *catalog, struct release_name bad, bool named,
+                    const struct switch_options *options, struct switching *plan,
+                    struct err *err)
 {
     const char *message = options->message != NULL ? options->message : "";
-    const struct release_pointer *last;
-    const struct release_pointer *all;
+    const struct release_pointer *all =
+        release_pointers_find(&catalog->pointers, slice_of(NULL, 0));
     const struct release_info *info = NULL;
     struct release_name to = {0};
-    struct catalog catalog;
-    int rc =
-        catalog_read(&catalog, session_client(session), prefix, 0, &session->arena, err);
+    int rc = 0;
 
-    if (rc != 0) {
-        return rc;
-    }
-    last = newest(&catalog.pointers);
-    if (last == NULL) {
-        return err_set(err, ERR_NOT_FOUND, "nothing is released under %s", prefix);
-    }
-    all = release_pointers_find(&catalog.pointers, slice_of(NULL, 0));
-    if (all != NULL && slice_eq(all->name.id, last->name.id)) {
-        rc = find_target(&catalog, prefix, last->name.id, &session->arena, &info, &to,
-                         err);
+    if (all != NULL && slice_eq(all->name.id, bad.id)) {
+        rc =
+            find_target(catalog, prefix, bad.id, named, &session->arena, &info, &to, err);
     }
     if (rc != 0) {
         return rc;
     }
-    switching_plan_rollback(plan, &catalog.pointers, last->name, to, slice_str(message),
+    switching_plan_rollback(plan, &catalog->pointers, bad, to, slice_str(message),
                             &session->arena);
-    rc = send(session, &catalog, info, plan, options->strict, err);
-    if (rc == 0 && catalog_is_for_canaries(&plan->record)) {
-        fflush(session->printer.out);
+    rc = send(session, catalog, info, plan, options->strict, err);
+    fflush(session->printer.out);
+    if (rc == 0 && named) {
+        explain_skipped(catalog, info);
+    } else if (rc == 0 && catalog_is_for_canaries(&plan->record)) {
         explain_withdrawal(plan);
     }
     return rc;
 }
 
+/* Returns the newest switch that replaced the release, or NULL. */
+static const struct release_switch *find_replacement(
+    const struct release_pointers *pointers, struct slice id)
+{
+    for (size_t i = 0; i < pointers->n_log; i++) {
+        for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
+            if (slice_eq(pointers->log[i].steps[j].from, id)) {
+                return &pointers->log[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+/* The ID of a deleted release, such as v1, must not pass for an abbreviation of v10. */
+static int resolve_id(const struct catalog *catalog, const char *name, struct slice *id,
+                      struct err *err)
+{
+    const struct release_info *info;
+    int rc;
+
+    *id = slice_str(name);
+    if (catalog_is_live(&catalog->pointers, *id) ||
+        find_replacement(&catalog->pointers, *id) != NULL) {
+        return 0;
+    }
+    rc = catalog_find(catalog, name, &info, err);
+    *id = rc == 0 ? info->id : *id;
+    return rc;
+}
+
+/* Hosts may still run a release that another client has just withdrawn, so --wait
+ * applies. */
+static enum exit_code leave_unchanged(struct session *session, const char *prefix,
+                                      const struct catalog *catalog, struct slice id,
+                                      int64_t wait_ms, struct err *err)
+{
+    const struct release_pointers *pointers = &catalog->pointers;
+    const struct release_switch *replaced = find_replacement(pointers, id);
+    int64_t until_ms = clock_after(wait_ms);
+    char *shown = switching_id_text(id);
+
+    fprintf(stderr, "%s is not live; nothing was switched\n", shown);
+    free(shown);
+    print(session, &(struct switching){.before = pointers}, pointers->revision);
+    if (wait_ms == 0 || replaced == NULL) {
+        return EXIT_OK;
+    }
+    for (size_t i = 0; i < replaced->n_steps; i++) {
+        const struct release_pointer *now =
+            release_pointers_find(pointers, replaced->steps[i].who);
+
+        now = now != NULL ? now : release_pointers_find(pointers, slice_of(NULL, 0));
+        if (now != NULL && slice_eq(replaced->steps[i].from, id)) {
+            struct release_step step = {.who = now->who, .to = now->name.id};
+
+            return release_wait_withdrawn(session, prefix, &step, replaced, until_ms,
+                                          err);
+        }
+    }
+    return wait_without_default(session, prefix, replaced, wait_ms, err);
+}
+
+static const struct release_pointer *find_live(const struct release_pointers *pointers,
+                                               struct slice id)
+{
+    for (size_t i = 0; i < pointers->n; i++) {
+        if (slice_eq(pointers->items[i].name.id, id)) {
+            return &pointers->items[i];
+        }
+    }
+    return NULL;
+}
+
+/* A rollback that names its release is safe to repeat if another client switched first.
+ */
 static enum exit_code run_rollback(struct session *session, const void *values,
                                    const char **args, size_t n_args, struct err *err)
 {
     const struct switch_options *options = values;
+    const char *prefix = args[0];
+    bool named = n_args > 1;
     struct switching plan = {0};
+    struct catalog catalog;
+    struct slice id = {0};
+    int attempts = named ? ROLLBACK_ATTEMPTS : 1;
     int rc;
 
-    (void)n_args;
     if (switching_check_message(options->message, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = roll_back(session, args[0], options, &plan, err);
-    return rc == 0 ? wait_for_hosts(session, args[0], &plan, options->wait_ms, err)
+    do {
+        const struct release_pointer *bad;
+
+        *err = (struct err){0};
+        rc = catalog_read(&catalog, session_client(session), prefix, 0, &session->arena,
+                          err);
+        if (rc == 0 && named && id.len == 0) {
+            rc = resolve_id(&catalog, args[1], &id, err);
+        }
+        if (rc != 0) {
+            break;
+        }
+        bad = named ? find_live(&catalog.pointers, id) : newest(&catalog.pointers);
+        if (bad == NULL && named) {
+            return leave_unchanged(session, prefix, &catalog, id, options->wait_ms, err);
+        }
+        if (bad == NULL) {
+            return exit_code_of(
+                err_set(err, ERR_NOT_FOUND, "nothing is released under %s", prefix));
+        }
+        rc = withdraw(session, prefix, &catalog, bad->name, named, options, &plan, err);
+    } while (rc == ERR_CONFLICT && --attempts > 0);
+    return rc == 0 ? wait_for_hosts(session, prefix, &plan, options->wait_ms, err)
                    : exit_code_of(rc);
 }
 
@@ -463,28 +573,28 @@ static const struct option_spec rollback_specs[] = {
 
 const struct command command_release_rollback = {
     .name = "release rollback",
-    .args = "PREFIX",
-    .summary = "roll back the most recently activated release (frozen)",
+    .args = "PREFIX [ID]",
+    .summary = "withdraw a release, and return its hosts to an earlier one",
     .details =
-        "This command is frozen: it keeps working, but is no longer developed. To\n"
-        "name the release that the hosts return to, use kvctl release switch.\n\n"
-        "Returns the hosts that run the release to the newest earlier release\n"
-        "that has not been rolled back. Repeat the command to go back further. A\n"
-        "release that was rolled back is never reactivated automatically:\n"
-        "importing the same files is rejected until they change or you run kvctl\n"
-        "release switch. The command fails if the files of the earlier release\n"
-        "are no longer the ones that the hosts ran. It works when the database\n"
-        "is full. If a prefix quota is full, older records of the release log\n"
-        "make room for the rollback.\n\n"
-        "If the release is only on canaries, the command withdraws it there and\n"
-        "leaves the current release in place. That does not mark a release that\n"
-        "has been current as rolled back.\n\n"
+        "Withdraws the release with this ID. If it is no longer live, nothing\n"
+        "changes, so the command is safe to repeat. Importing the same files is\n"
+        "then rejected until you activate them with kvctl release switch.\n\n"
+        "If the release is current, the hosts return to the newest earlier one,\n"
+        "except those that were rolled back, or that hosts rejected and none ran.\n"
+        "The command fails if the files of that release have changed. It works\n"
+        "when the database is full. If a prefix quota is full, older records of\n"
+        "the release log make room for the rollback.\n\n"
+        "If the release is only on canaries, they return to the current release.\n"
+        "That does not mark a release that has been current as rolled back.\n\n"
+        "The form without an ID is frozen. It withdraws the most recently\n"
+        "activated release, goes back further each time, and may return to a\n"
+        "release that hosts rejected.\n\n"
         "Example:\n"
-        "  kvctl release rollback /app --message \"fails on web-3\"\n",
+        "  kvctl release rollback /app v3 --message \"fails on web-3\"\n",
     .specs = rollback_specs,
     .n_specs = ARRAY_LEN(rollback_specs),
     .options_size = sizeof(struct switch_options),
     .args_min = 1,
-    .args_max = 1,
+    .args_max = 2,
     .run = run_rollback,
 };

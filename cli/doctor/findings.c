@@ -119,7 +119,7 @@ static const struct {
                          "undo, or activate an intact release."},
     [FINDING_HOST_REFUSES] = {"host-refuses",
                               "List the hosts with kvctl release status, then fix the "
-                              "cause or return with kvctl release switch."},
+                              "cause or return with kvctl release rollback."},
     [FINDING_OPEN] = {"open-to-all",
                       "Add the user root and enable authentication (kvctl user add root, "
                       "kvctl auth enable), or require client "

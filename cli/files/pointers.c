@@ -1,7 +1,7 @@
 /* Pointers and switch records form one range, <prefix>/current*. Records are JSON:
  *
  *     {"message":"new port",
- *      "steps":[{"who":"","from":"v1","to":"v2"}],
+ *      "steps":[{"who":"","from":"v1","to":"v2","ran":2,"rejected":1}],
  *      "pointers":[{"who":"","release":"v2","sha256":"..."}],
  *      "back":{"release":"v3","sha256":"..."}}
  *
@@ -37,6 +37,13 @@ static void set_name(json_t *object, const struct release_name *name)
     json_object_set_new(object, "sha256", json_text_new(name->sum));
 }
 
+static void set_count(json_t *object, const char *name, int64_t count)
+{
+    if (count > 0) {
+        json_object_set_new(object, name, json_integer(count));
+    }
+}
+
 static json_t *switch_json(const struct release_switch *done)
 {
     json_t *steps = json_array();
@@ -46,10 +53,13 @@ static json_t *switch_json(const struct release_switch *done)
 
     for (size_t i = 0; i < done->n_steps; i++) {
         const struct release_step *step = &done->steps[i];
+        json_t *item =
+            json_pack("{s:o,s:o,s:o}", "who", json_text_new(step->who), "from",
+                      json_text_new(step->from), "to", json_text_new(step->to));
 
-        json_array_append_new(
-            steps, json_pack("{s:o,s:o,s:o}", "who", json_text_new(step->who), "from",
-                             json_text_new(step->from), "to", json_text_new(step->to)));
+        set_count(item, "ran", step->ran);
+        set_count(item, "rejected", step->rejected);
+        json_array_append_new(steps, item);
     }
     for (size_t i = 0; i < done->n_after; i++) {
         json_t *pointer = json_pack("{s:o}", "who", json_text_new(done->after[i].who));
@@ -81,6 +91,8 @@ struct slice release_rollback_text(const struct release_switch *done, struct are
         json_t *step = json_array_get(json_object_get(record, "steps"), i);
 
         json_object_del(step, "from");
+        json_object_del(step, "ran");
+        json_object_del(step, "rejected");
         if (done->steps[i].who.len == 0) {
             json_object_del(step, "who");
         }
@@ -118,6 +130,8 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
         out->steps[i] = (struct release_step){.who = json_text_in(step, "who", arena),
                                               .from = json_text_in(step, "from", arena),
                                               .to = json_text_in(step, "to", arena)};
+        out->steps[i].ran = json_integer_value(json_object_get(step, "ran"));
+        out->steps[i].rejected = json_integer_value(json_object_get(step, "rejected"));
         if (json_object_get(step, "from") == NULL) {
             out->steps[i].from = out->back.id;
         }

@@ -33,6 +33,8 @@ struct release_step {
     struct slice who;
     struct slice from; /* release IDs; len 0: none */
     struct slice to;
+    int64_t ran;      /* hosts that reported that they ran `from` */
+    int64_t rejected; /* hosts that reported that they rejected it */
 };
 
 struct release_switch {

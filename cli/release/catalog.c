@@ -406,3 +406,24 @@ const struct release_switch *catalog_find_rollback(
     }
     return NULL;
 }
+
+struct release_step catalog_outcome(const struct release_pointers *pointers,
+                                    struct slice id)
+{
+    struct release_step canary = {0};
+
+    for (size_t i = 0; i < pointers->n_log; i++) {
+        for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
+            const struct release_step *step = &pointers->log[i].steps[j];
+
+            if (!slice_eq(step->from, id) || (step->ran <= 0 && step->rejected <= 0)) {
+                continue;
+            }
+            if (step->who.len == 0) {
+                return *step;
+            }
+            canary = canary.who.len > 0 ? canary : *step;
+        }
+    }
+    return canary;
+}

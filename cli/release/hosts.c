@@ -196,6 +196,45 @@ void hosts_free(struct hosts *hosts)
     *hosts = (struct hosts){0};
 }
 
+/* ---- outcomes ---- */
+
+/* A host that rejected only a change of keys still runs the release. */
+static void count_outcome(struct release_step *step, const struct host_info *info)
+{
+    enum host_verdict verdict = host_last_verdict(info);
+    bool assigned = slice_eq(info->assigned, step->from);
+    bool crashes = assigned && verdict == VERDICT_CRASHING;
+
+    if (!crashes && slice_eq(info->release, step->from)) {
+        step->ran++;
+    } else if (crashes ||
+               (verdict == VERDICT_REJECTED && slice_eq(info->wanted, step->from))) {
+        step->rejected++;
+    }
+}
+
+void hosts_record_outcomes(struct release_switch *record, struct client *client,
+                           const struct release_pointers *before)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct hosts hosts = {.pointers = *before};
+    struct err err;
+    int rc = before->n > 0 ? read_reports(&hosts, client, &arena, &err) : 0;
+
+    if (rc != 0 && !switching_denied(rc, client)) {
+        fprintf(stderr,
+                "warning: cannot record whether hosts ran the previous release: %s\n",
+                err.text);
+    }
+    for (size_t i = 0; rc == 0 && i < record->n_steps; i++) {
+        for (size_t k = 0; record->steps[i].from.len > 0 && k < hosts.n; k++) {
+            count_outcome(&record->steps[i], &hosts.items[k]);
+        }
+    }
+    hosts_free(&hosts);
+    arena_close(&arena);
+}
+
 /* ---- matching --to ---- */
 
 void hosts_warn_no_match(struct session *session, const char *prefix, const char *who)

@@ -22,6 +22,11 @@ int hosts_read_problems(struct hosts *hosts, struct client *client, const char *
                         struct arena *arena, struct err *err);
 void hosts_free(struct hosts *hosts);
 
+/* Adds to a planned switch how many hosts ran and rejected the releases that it replaces,
+ * by their last reports. A switch must work without them, so a failure adds nothing. */
+void hosts_record_outcomes(struct release_switch *record, struct client *client,
+                           const struct release_pointers *before);
+
 /* Warns on stderr if hosts report but none matches who, since no host would get the
  * release. */
 void hosts_warn_no_match(struct session *session, const char *prefix, const char *who);

@@ -7,6 +7,7 @@
 #include "cli/errors.h"
 #include "cli/files/copy_mark.h"
 #include "cli/print/quote.h"
+#include "cli/release/hosts.h"
 
 #define MANIFEST_MAX (1 * MIB) /* bytes; a file must fit into the same request */
 
@@ -130,10 +131,11 @@ static int refuse_rolled_back(const struct import_plan *plan,
     char *message = quote_unless_plain(done->message);
     int rc = err_set(err, ERR_UNSAFE,
                      "these files were rolled back as %s%s%s; change them, or restore "
-                     "that release manually: %skvctl release switch %s %s",
+                     "that release manually: %skvctl release switch %s %s%s%s",
                      id, *message != '\0' ? ": " : "", message,
                      stored ? "" : "import it with --to none and the same ID, then ",
-                     plan->import->options->prefix, id);
+                     plan->import->options->prefix, id, plan->who.len > 0 ? " --to " : "",
+                     plan->who.len > 0 ? plan->import->options->to : "");
 
     free(id);
     free(message);
@@ -342,6 +344,10 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
 
         rc = switching_plan(&plan->switching, &plan->pointers, plan->who, name,
                             message_of(import), arena, err);
+        if (rc == 0) {
+            hosts_record_outcomes(&plan->switching.record, import->client,
+                                  &plan->pointers);
+        }
     }
     rc = rc == 0 ? encode_manifest(plan, err) : rc;
     return rc == 0 ? import_room(plan, err) : rc;

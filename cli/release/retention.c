@@ -1,5 +1,6 @@
 /* A release is needed if a pointer names it, a host reports it, or a rollback would
- * return to it. --keep also spares the release that the newest rollback withdrew. */
+ * return to it. --keep also spares the release that the newest rollback withdrew, and the
+ * target of a rollback that skips rejected releases. */
 #include "cli/release/retention.h"
 
 #include "base/limits.h"
@@ -61,7 +62,7 @@ int retention_open(struct retention *retention, struct session *session,
         catalog_read(catalog, session_client(session), prefix, rev, &session->arena, err);
 
     retention->reported = json_object();
-    retention->target = rc == 0 ? rollback_target(catalog).info : NULL;
+    retention->target = rc == 0 ? rollback_target(catalog, false).info : NULL;
     return rc == 0 ? read_reported(catalog, retention->reported, &session->arena, err)
                    : rc;
 }
@@ -85,7 +86,7 @@ void retention_assume(struct retention *retention, const struct release_switch *
     if (all != NULL) {
         pointers->layout.pointer = layout_release(&pointers->layout, all->name.id, arena);
     }
-    retention->target = rollback_target(&retention->catalog).info;
+    retention->target = rollback_target(&retention->catalog, false).info;
 }
 
 static bool is_reported(const struct retention *retention, struct slice id)
@@ -110,6 +111,7 @@ struct slice *retention_expired(const struct retention *retention, struct slice 
 {
     const struct catalog *catalog = &retention->catalog;
     struct slice *expired = arena_alloc(arena, catalog->n * sizeof(*expired));
+    const struct release_info *proven = rollback_target(catalog, true).info;
     int64_t kept = 1; /* the new release, which may not be stored yet */
 
     *n = 0;
@@ -126,7 +128,7 @@ struct slice *retention_expired(const struct retention *retention, struct slice 
         }
         if (retention_use(retention, info) != NULL) {
             kept += info == retention->target && !is_reported(retention, info->id);
-        } else if (!catalog_is_complete(info) || ++kept > keep) {
+        } else if (!catalog_is_complete(info) || (++kept > keep && info != proven)) {
             expired[(*n)++] = info->prefix;
         }
     }

@@ -2,10 +2,14 @@
 #include "cli/release/rollback.h"
 
 static const struct release_info *usable(const struct catalog *catalog, struct slice id,
-                                         struct slice current)
+                                         struct slice current, bool skip_rejected)
 {
     const struct release_info *info = id.len > 0 ? catalog_get(catalog, id) : NULL;
+    struct release_step outcome = catalog_outcome(&catalog->pointers, id);
 
+    if (skip_rejected && outcome.rejected > 0 && outcome.ran <= 0) {
+        return NULL;
+    }
     return info != NULL && !slice_eq(id, current) && catalog_is_complete(info) &&
                    catalog_find_rollback(&catalog->pointers, id) == NULL
                ? info
@@ -27,7 +31,7 @@ static struct slice recorded_sum(const struct release_pointers *pointers, struct
     return slice_of(NULL, 0);
 }
 
-struct rollback_target rollback_target(const struct catalog *catalog)
+struct rollback_target rollback_target(const struct catalog *catalog, bool skip_rejected)
 {
     const struct release_pointers *pointers = &catalog->pointers;
     struct slice id = release_id_of(&pointers->layout, pointers->layout.pointer);
@@ -41,16 +45,18 @@ struct rollback_target rollback_target(const struct catalog *catalog)
             const struct release_step *step = &done->steps[j];
 
             if (step->who.len == 0) {
-                const struct release_info *to = usable(catalog, step->to, id);
+                const struct release_info *to =
+                    usable(catalog, step->to, id, skip_rejected);
 
-                target.info = to != NULL ? to : usable(catalog, step->from, id);
+                target.info =
+                    to != NULL ? to : usable(catalog, step->from, id, skip_rejected);
                 target.seen = done->rev;
             }
         }
     }
     /* Only without a recorded switch does the manifest name the predecessor. */
     if (target.info == NULL && current != NULL && recorded_sum(pointers, id).len == 0) {
-        target.info = usable(catalog, current->manifest.from, id);
+        target.info = usable(catalog, current->manifest.from, id, skip_rejected);
         target.seen = pointers->layout.pointer_rev;
     }
     if (target.info != NULL) {

@@ -10,9 +10,9 @@ struct rollback_target {
     int64_t seen;                    /* a revision since which it has not been live */
 };
 
-/* The newest complete release that ran on all hosts before the current one and has not
- * been rolled back. */
-struct rollback_target rollback_target(const struct catalog *catalog);
+/* The newest complete release that was current before the present one and has not been
+ * rolled back. With skip_rejected, it is not one that hosts rejected and none ran. */
+struct rollback_target rollback_target(const struct catalog *catalog, bool skip_rejected);
 
 /* Given the sum of its files now: are they the ones that the hosts ran? */
 bool rollback_is_intact(const struct rollback_target *target, struct slice sum);

@@ -143,7 +143,8 @@ static void begin(struct switching *out, const struct release_pointers *before,
 static void add_step(struct switching *s, struct slice who, struct slice from,
                      struct slice to)
 {
-    s->record.steps[s->record.n_steps++] = (struct release_step){who, from, to};
+    s->record.steps[s->record.n_steps++] =
+        (struct release_step){.who = who, .from = from, .to = to};
 }
 
 static void add_after(struct switching *s, struct slice who, struct release_name name)

@@ -9,8 +9,8 @@ import signal
 
 from support import cli as kvctl
 from cluster import eventually
-from support.cli import OK, run
-from support.cli_hosts import HOST, RolloutCase
+from support.cli import CONDITION, OK, run
+from support.cli_hosts import CHECK, HOST, RolloutCase
 
 
 class VerdictCase(RolloutCase):
@@ -109,6 +109,76 @@ class Reports(VerdictCase):
             doctor = json.loads(run(["doctor", "-w", "json"]).stdout)
             self.assertIn(remark, str(doctor))
             self.assertEqual(remark in str(doctor.get("warnings")), code == OK)
+
+
+class Rollbacks(VerdictCase):
+    def rollback(self, *args, code=OK):
+        result = self.expect(code, "release", "rollback", self.prefix, *args)
+        return (result.stdout + result.stderr).decode()
+
+    def publish(self, *names):
+        for name in names:
+            self.assertEqual(self.release(name, "port=%s\n" % name).returncode, OK)
+
+    def pointer(self, suffix=""):
+        found = self.client.get((self.prefix + "/current" + suffix).encode())
+        return found and found.value.decode().split("/")[-2]
+
+    def test_a_rejected_release_is_listed_and_skipped(self):
+        self.running_host("--check", CHECK)
+        self.rejected("v2", "port=9090\n")
+        self.stop_host("web-1")  # so that its report does not protect v1 from --keep
+        self.release("v3", "port=3\n", "--keep", "1")
+        self.assertRegex(self.out("release", "list", self.prefix),
+                         r"current\nv2 .* rejected by 1 host\nv1 .* ran on 1 host\n")
+        self.assertIn("skipped v2", self.rollback("v3"))
+        self.assertEqual(self.pointer(), "v1")
+
+        self.out("release", "switch", self.prefix, "v3")
+        self.out("release", "switch", self.prefix, "v2")
+        self.publish("v4")
+        self.rollback()
+        self.assertEqual(self.pointer(), "v2", "the form without an ID is frozen")
+
+    def test_only_a_release_that_no_host_ran_is_skipped(self):
+        base = self.prefix
+        for number, (target, reports) in enumerate((
+                ("v2", [("v1", "v2", "failed", 0), ("v2", "v2", "runs", 0)]),
+                ("v2", [("v2", "v2", "refused", 0)]),  # a change of keys
+                ("v2", [("v1", "v1", "runs", 0)]),
+                ("v1", [("v1", "v2", "failed", 0), ("v1", "v2", "waits", 0)]),
+                ("v1", [("v2", "v2", "runs", 3)]))):
+            self.prefix = "%s-%d" % (base, number)
+            self.publish("v1", "v2")
+            for host, (*report, failures) in enumerate(reports):
+                self.put_report("web-%d" % host, *report, failures=failures)
+            self.publish("v3")
+            self.rollback("v3")
+            self.assertEqual(self.pointer(), target, reports)
+
+    def test_only_the_named_release_is_withdrawn(self):
+        self.publish("v1", "v8", "v9", "v10")
+        self.out("release", "delete", self.prefix, "v1")
+        self.assertIn("v1 is not live", self.rollback("v1"))
+        self.release("v11", "port=11\n", "--to", "canary")
+        self.assertIn("there is no release", self.rollback("v7", code=CONDITION))
+        racing = [self.start("release", "rollback", self.prefix, "v10") for _ in range(4)]
+        self.assertEqual([one.wait() for one in racing], [OK] * 4)
+        self.assertEqual((self.pointer(), self.pointer("@canary")), ("v9", "v11"))
+        self.rollback("v11")
+        log = self.out("release", "log", self.prefix)
+        self.assertIn("v11 is not live", self.rollback("v11"))
+        self.assertEqual(self.out("release", "log", self.prefix), log)
+        self.assertEqual((self.pointer(), self.pointer("@canary")), ("v9", None))
+        self.assertIn(b"v11 --to canary", self.release("v11", "port=11\n", "--to", "canary").stderr)
+
+    def test_a_repeated_rollback_still_waits_for_the_hosts(self):
+        self.publish("v1", "v2")
+        self.put_report("web-1", "v2", "v2", "runs")
+        self.rollback("v2")
+        self.assertIn("web-1 has not applied", self.rollback("v2", "--wait", "200ms", code=HOST))
+        self.put_report("web-1", "v1", "v1", "runs")
+        self.assertIn("v1 runs on 1 of 1", self.rollback("v2", "--wait", "30s"))
 
 
 if __name__ == "__main__":
