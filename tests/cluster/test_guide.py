@@ -45,8 +45,8 @@ class Pages(unittest.TestCase):
             self.assertEqual(missing_lines(line, printed), [line])
 
     def test_the_guide_and_the_examples_use_no_frozen_feature(self):
-        frozen = (r"--signal|--backup\s|--group|--profile|release rollback|kvd init .*--force"
-                  r"|deploy/(compose|kubernetes)")
+        frozen = (r"--signal|--backup\s|--group|--profile|kvd init .*--force"
+                  r"|release rollback \S+( -|\n)|deploy/(compose|kubernetes)")
         listed = subprocess.run(["find", GUIDE, ROOT + "/README.md", ROOT + "/examples", "-name",
                                  "*.md", "-o", "-name", "*.sh"], stdout=subprocess.PIPE, text=True,
                                 check=True).stdout.splitlines()

@@ -263,6 +263,10 @@ class Tutorial(unittest.TestCase):
         self.hosts["web-1"].power_off()
         self.deploy("sed -i 's/version 6/version 7/' " + SITE, 8)
         self.serves("version 6")
+        self.type("web-2$ echo LABEL=canary >/etc/default/nginx-config\n"
+                  "web-2$ systemctl restart nginx-config\n"
+                  "ci$ ./deploy\n")
+        self.serves("version 7")
 
     def test_the_tutorial_and_further_failures(self):
         self.follow_page()
