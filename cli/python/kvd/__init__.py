@@ -13,6 +13,8 @@ from ._feeds import Holder, Leader
 from ._keys import Compare, Delete, Get, KeyValue, Put, Result, TxnResult
 from ._watch import Event
 
+__version__ = "0.6.0"
+
 __all__ = [
     "Client", "Compacted", "Compare", "Deadlock", "Delete", "Error", "Event", "Get", "Holder",
     "KeyValue", "Leader", "Leadership", "Lease", "LeaseLost", "Lock", "LockBusy", "LockLost",
