@@ -2,6 +2,7 @@
 
 gRPC prepares for a fork only if no thread is inside it. Otherwise the child shares the parent's
 poller, and crashes or hangs at random. So a fork pauses the renewals, if nothing else is active.
+A fork in C cannot be prepared in this way, so its parent must be idle.
 """
 
 import contextlib
@@ -13,8 +14,11 @@ import time
 import weakref
 from typing import Callable, Iterator, Optional
 
+import grpc
+
+from . import _process
 from ._errors import Error
-from ._loops import RENEWALS
+from ._loops import RENEWALS, under_gevent
 
 _SETTLE_SECONDS = 0.2  # for gRPC's own threads to finish the work of a call
 _CLOSING_SECONDS = 2.0  # for which a fork waits for the streams that are being closed
@@ -35,6 +39,7 @@ _settled = -math.inf  # the last activity that a fork has waited for
 _closing = -math.inf
 _used_aio = False
 _obstacle = ""
+_idle_channels: dict[int, grpc.Channel] = {}  # by process
 
 
 def begin(activity: object) -> None:
@@ -70,6 +75,8 @@ def _await(condition: Callable[[], bool], since: float) -> bool:
 
 def _before_fork() -> None:
     global _settled
+    _process.notice_fork()
+    _pauses[threading.get_ident()] = {}
     if _used_aio or _obstacle or not _await(lambda: all(_activities.copy().values()), _closing):
         return
     pauses = _pauses[threading.get_ident()] = {update: Pause() for update in renewers.copy()}
@@ -90,9 +97,11 @@ def _in_parent() -> None:
 def _in_child() -> None:
     """The inherited objects are never freed, not even at exit: their finalizers would cancel the
     parent's calls."""
-    global _obstacle
+    global _obstacle, _settled
     if _clusters or _activities:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object([*_clusters, *_activities, *renewers]))
+    if threading.get_ident() not in _pauses:  # forked in C
+        _settled = _last_activity
     renewers.clear()
     _pauses.clear()
     if _used_aio:
@@ -101,15 +110,27 @@ def _in_child() -> None:
         _obstacle = "while its parent had a call, lock, registration or watch in progress"
 
 
-os.register_at_fork(before=_before_fork, after_in_parent=_in_parent, after_in_child=_in_child)
+os.register_at_fork(before=_before_fork, after_in_parent=_in_parent)
+_process.resets.append(_in_child)
+
+
+def _keep_grpc_initialized() -> None:
+    """When its last channel closes, gRPC shuts down and no longer handles forks. Before 1.56 it
+    leaves its poller open, so all children would share it. This channel never connects."""
+    version = tuple(map(int, grpc.__version__.split(".")[:2]))
+    if version < (1, 56) and os.getpid() not in _idle_channels and not under_gevent():
+        _idle_channels[os.getpid()] = grpc.insecure_channel("unix:" + os.devnull)
 
 
 def claim(cluster: object, aio: bool) -> int:
     """Returns the ID of this process, if it can use gRPC."""
     global _used_aio
+    _process.notice_fork()
     if _obstacle:
         raise Error(f"gRPC does not work in a process that was forked {_obstacle}; fork before the "
-                    'first call, or use the "spawn" start method of multiprocessing')
+                    "first call, move the parent's calls to a helper process, or use the "
+                    '"spawn" start method of multiprocessing')
+    _keep_grpc_initialized()
     _clusters.add(cluster)
     _used_aio |= aio
     return os.getpid()

@@ -7,9 +7,10 @@ import asyncio
 import collections
 import contextlib
 import logging
-import os
 import threading
 from typing import Callable
+
+from . import _process
 
 _LOGGER = logging.getLogger("kvd")
 
@@ -48,10 +49,11 @@ class Callbacks:
 
 
 _MESSAGES = Callbacks()
-os.register_at_fork(after_in_child=_MESSAGES.reset)
+_process.resets.append(_MESSAGES.reset)
 
 
 def _log(level: int, message: str) -> None:
+    _process.notice_fork()
     # Unlike isEnabledFor(), this takes no lock.
     if level >= _LOGGER.getEffectiveLevel():
         with contextlib.suppress(RuntimeError):  # no thread can start

@@ -4,7 +4,6 @@ One runs the calls of blocking clients. The other only renews leases and reports
 """
 
 import asyncio
-import os
 import selectors
 import sys
 import threading
@@ -12,6 +11,7 @@ from typing import Any, Callable, Optional
 
 from grpc._cython import cygrpc
 
+from . import _process
 from ._errors import Error
 
 
@@ -29,7 +29,7 @@ class LoopThread:
     def __init__(self, name: str, new_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
         self._name, self._new_loop = name, new_loop
         self._reset()
-        os.register_at_fork(after_in_child=self._reset)
+        _process.resets.append(self._reset)
 
     def _reset(self) -> None:
         self._mutex = threading.RLock()  # a signal handler may call a client
@@ -37,6 +37,7 @@ class LoopThread:
         self._thread: Optional[threading.Thread] = None
 
     def loop(self) -> asyncio.AbstractEventLoop:
+        _process.notice_fork()
         if self._loop is None:
             with self._mutex:
                 if self._loop is None:
@@ -48,6 +49,7 @@ class LoopThread:
         return self._loop
 
     def is_current(self) -> bool:
+        _process.notice_fork()
         return self._thread is not None and self._thread.ident == threading.get_ident()
 
 

@@ -7,13 +7,12 @@ import concurrent.futures
 import contextlib
 import functools
 import gc
-import os
 import sys
 import threading
 import types
 from typing import Any, Awaitable, Callable, Coroutine, TypeVar
 
-from . import _log
+from . import _log, _process
 from ._cluster import CLEANUP_SECONDS
 from ._errors import Error, Unavailable
 from ._loops import CALLS, RENEWALS, under_gevent
@@ -21,8 +20,9 @@ from ._loops import CALLS, RENEWALS, under_gevent
 T = TypeVar("T")
 
 _unfinished: set["concurrent.futures.Future[None]"] = set()  # releases that no caller waits for
-os.register_at_fork(after_in_child=_unfinished.clear)
+_process.resets.append(_unfinished.clear)
 atexit.register(lambda: concurrent.futures.wait(list(_unfinished), 2 * CLEANUP_SECONDS))
+atexit.register(_process.notice_fork)  # runs first, also in a child that has made no call
 
 # The garbage collector calls these with "start" or "stop" and a new dict. They are built-in
 # functions, because a Python function would swallow a KeyboardInterrupt that arrives meanwhile.
