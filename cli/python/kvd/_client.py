@@ -6,6 +6,7 @@ import functools
 import inspect
 import os
 import threading
+import time
 from typing import (Any, Awaitable, Callable, Concatenate, Coroutine, Generic, Iterator, Optional,
                     ParamSpec, Sequence, TypeVar, overload)
 
@@ -18,8 +19,9 @@ from ._keys import KeyValue, Pages
 from ._log import Callbacks
 from ._recipes import after_job, ends_loop, period_now
 from ._runner import give_up, is_exiting, run
-from ._tasks import Duration, as_seconds, first, now
+from ._tasks import Duration, as_seconds, deadline_after, first, now
 from ._tls import Path
+from ._validity import POLL_SECONDS, Validity
 from ._watch import Event
 
 T = TypeVar("T")
@@ -123,11 +125,23 @@ class _Lost(threading.Event):
     def __init__(self, core: Any) -> None:
         super().__init__()
         self._core = core
+        self._validity = Validity()  # the stop of lead() sets the event without a loss
+
+    def set(self) -> None:
+        self._validity.end()
+        super().set()
 
     def is_set(self) -> bool:
+        if self._validity.is_inherited() and self._validity.is_over():
+            return True
         return super().is_set() or bool(self._core._why_lost())
 
     def wait(self, timeout: Optional[Duration] = None) -> bool:
+        if self._validity.is_inherited():
+            deadline = deadline_after(timeout)
+            while not self.is_set() and (left := deadline - now()) > 0:
+                time.sleep(min(left, POLL_SECONDS))
+            return self.is_set()
         seconds = None if timeout is None else as_seconds(timeout)
         return self.is_set() or super().wait(seconds) or self.is_set()
 

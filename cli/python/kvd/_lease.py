@@ -6,7 +6,7 @@ import inspect
 import math
 import os
 import threading
-from typing import Any, Callable, Iterator, Optional, TypeVar
+from typing import Any, Callable, Iterator, Literal, Optional, TypeVar
 
 from . import _fork, _log
 from ._attempt import Attempt
@@ -16,6 +16,7 @@ from ._failure import Code
 from ._links import Lane
 from ._renewer import Renewer, Tenure
 from ._tasks import Duration, as_seconds, first, now
+from ._validity import POLL_SECONDS, Validity
 from ._wire import Message, encode
 
 Self = TypeVar("Self", bound="Losable")
@@ -35,6 +36,13 @@ class _Lost(asyncio.Event):
     def is_set(self) -> bool:
         return super().is_set() or bool(self._owner._why_lost())
 
+    async def wait(self) -> Literal[True]:
+        if not self._owner._validity.is_inherited():
+            return await super().wait()
+        while not self.is_set():
+            await asyncio.sleep(POLL_SECONDS)
+        return True
+
 
 class Losable:
     """Something that is held until it is given up or lost."""
@@ -49,6 +57,7 @@ class Losable:
         self._cluster = cluster
         self.lost = _Lost(self)
         self._reason = ""
+        self._validity = Validity()
         self._given_up = False
         self._blocks = 0  # with statements that it is in
         self._runners: dict[int, object] = {}  # the first to enter; setdefault() is atomic
@@ -78,11 +87,9 @@ class Losable:
             self._blocks += 1
 
     def _enter_in_child(self) -> None:
-        """The parent may still hold and renew it, so only a loss before the fork is certain."""
-        if self._reason:
+        if reason := self._why_lost():
             raise (LockLost if self._excludes else LeaseLost)(
-                f"{self._label} was lost before the fork: {self._reason}; request another with "
-                "a new client")
+                f"{self._label} was lost: {reason}; request another with a new client")
         self._warn_shared("forked processes", "call lock() or campaign() on a new client in each")
 
     def _warn_shared(self, runners: str, remedy: str) -> None:
@@ -145,6 +152,7 @@ class Losable:
     def _lose(self, reason: str) -> None:
         if not self._reason:
             self._reason = reason
+            self._validity.end()
             self.lost.set()
             listeners, self._listeners = self._listeners, {}
             for listener in listeners:

@@ -113,6 +113,8 @@ class Hold(Keys, Losable):
         return LockLost(f"{subject} was lost: {reason}")
 
     def _why_lost(self) -> str:
+        if self._validity.is_over():
+            return self._reason or "the parent process has released or lost it"
         of_lease = self._lease._why_lost()
         return self._reason or of_lease and "its lease ended: " + of_lease
 

@@ -85,3 +85,75 @@ def test_a_fork_in_c_beside_a_watch_is_an_error_in_the_child_only(run):
         os.wait()
         view.wait(client.put("key", ""))
     """)
+
+
+def test_a_child_sees_renewals_and_then_the_death_of_its_parent(run):
+    run("""
+        def child():
+            assert not lock.lost.wait(6)
+            os.write(writer, b".")
+            assert lock.lost.wait(6)
+        lock, (reader, writer) = client.lock("lock", ttl=6), os.pipe()
+        start(child)
+        os.close(writer)
+        os.read(reader, 1)
+        os._exit(0)
+    """)
+
+
+@pytest.mark.parametrize("fork", ["os.fork", "fork_in_c"])
+def test_a_child_sees_each_loss_and_no_other(run, fork):
+    run(f"""
+        def child():
+            for number, (held, _) in enumerate(steps):
+                assert not any(later.lost.is_set() for later, _ in steps[number:])
+                os.write(writer, b".")
+                assert held.lost.wait()
+                assert "Lost(" in error_of(held.__enter__)
+        session = client.session(600)
+        released, removed, last = map(session.lock, "abc")
+        leader, lease = client.campaign("election", "", ttl=600), client.lease(600)
+        steps = [(released, released.release), (removed, lambda: client.delete(removed.key)),
+                 (last, session.close), (leader, leader.resign), (lease, client.close)]
+        reader, writer = os.pipe()
+        start(child, {fork})
+        os.close(writer)
+        for _, end in steps:
+            os.read(reader, 1)
+            end()
+    """)
+
+
+def test_a_child_sees_the_stop_of_a_leader_loop(run):
+    run("""
+        def work(leader):
+            start(leader.lost.wait)
+            stop.set()
+            os.wait()
+        stop = threading.Event()
+        client.lead("election", "", work, ttl=600, stop=stop)
+    """)
+
+
+def test_a_child_sees_the_release_of_an_asyncio_lock(run):
+    run("""
+        async def main():
+            async with kvd.aio.Client.from_context() as own, own.lock("lock", ttl=600) as lock:
+                start(lambda: asyncio.run(lock.lost.wait()))
+        asyncio.run(main())
+    """)
+
+
+def test_a_child_cannot_end_what_its_parent_holds(run):
+    run("""
+        def child():
+            lease.lost.set()
+            kvd.Client.from_context().lock("lock").release()
+        def sibling():
+            assert not lease.lost.is_set() and not lock.lost.is_set()
+        lease = client.lease(600)
+        start(child)
+        os.wait()
+        lock = client.lock("lock", ttl=600)
+        start(sibling)
+    """, children=2)
