@@ -26,6 +26,21 @@ _LEASE = "/etcdserverpb.Lease/"
 _CALLBACKS: set["asyncio.Future[Any]"] = set()  # the loop has only weak references to its tasks
 
 
+@contextlib.contextmanager
+def after_block(label: str, error: Optional[BaseException]) -> Iterator[None]:
+    """For the release at the end of a with block. Its errors must neither replace the block's own,
+    nor claim that nothing was changed, which invites a retry of the work."""
+    try:
+        yield
+    except LockLost:
+        if error is None:
+            raise
+    except Error as failure:
+        if error is None:
+            _log.warning(f"the work completed, but {label} could not be released, and may stay "
+                         f"until it expires: {failure}")
+
+
 class _Lost(asyncio.Event):
     """Its is_set() is accurate even while the loop is blocked."""
 
@@ -190,7 +205,7 @@ class Lease(Losable):
         self._revocation: Optional[asyncio.Task[Optional[Error]]] = None
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
-        with contextlib.suppress(Error) if error else contextlib.nullcontext():
+        with after_block(self._label, error):
             await self.revoke()
 
     def check(self) -> None:

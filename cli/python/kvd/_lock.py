@@ -22,7 +22,7 @@ from ._errors import Deadlock, Error, LockBusy, LockLost, Rejected, Unavailable,
 from ._failure import Code, Failure, Kind
 from ._feeds import INSPECT
 from ._keys import RANGE, TXN, Compare, Delete, Keys, KeyValue, Put, key_range, kvs_of, txn_request
-from ._lease import Lease, Losable
+from ._lease import Lease, Losable, after_block
 from ._links import Lane, Link
 from ._position import Position
 from ._services import Services
@@ -94,7 +94,7 @@ class Hold(Keys, Losable):
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         if self._leave():
-            with contextlib.suppress(Error) if error else contextlib.nullcontext():
+            with after_block(self._label, error):
                 await self._give_up()
 
     @property

@@ -2,7 +2,6 @@
 
 import asyncio
 import collections
-import contextlib
 import math
 from typing import Optional
 
@@ -11,7 +10,7 @@ from ._cluster import CLEANUP_SECONDS, CLOSED, outcome
 from ._errors import Error, Rejected, Unavailable, UnknownOutcome
 from ._failure import Code
 from ._keys import RANGE, TXN, Compare, Put, key_range, kvs_of, txn_request
-from ._lease import Lease
+from ._lease import Lease, after_block
 from ._services import Services
 from ._tasks import Duration, Gate, deadline_after, first, now
 from ._watch import next_event
@@ -47,7 +46,7 @@ class Registration:
         return self
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
-        with contextlib.suppress(Error) if error else contextlib.nullcontext():
+        with after_block(self._label, error):
             await self.close()
 
     @property
