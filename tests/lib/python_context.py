@@ -1,5 +1,6 @@
 """Which context the Python package uses, and what it takes from it. No member is needed."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -107,3 +108,47 @@ class ContextFiles(unittest.TestCase):
                          [True, False, False])
         write_contexts(self.path, "a", a={"endpoints": "old"})
         self.assertFalse(is_replaced(-7, 1))
+
+    def write_login(self, name, endpoints):
+        login = pathlib.Path(self.home, name)
+        login.mkdir()
+        for file in ("ca.crt", "client.crt", "client.key"):
+            (login / file).touch()
+        (login / "renewal.json").write_text(json.dumps({"endpoints": endpoints}), "utf-8-sig")
+        return login
+
+    def test_a_name_with_a_slash_is_a_login_directory(self):
+        login = str(self.write_login("a", "https://directory:1"))
+        write_contexts(self.path, login, a={"endpoints": "stored"})
+        self.enterContext(contextlib.chdir(self.home))
+        for name, variables in ((login, {"HOME": ""}), ("./a", {}), (pathlib.Path("a"), {}),
+                                (None, {"KVCTL_CONTEXT": "a/", "HOME": ""}),
+                                (None, {"KVCTL_INHERITED_CONTEXT": login})):
+            self.assertEqual(self.cluster(name, **variables).members.current.host, "directory")
+        self.assertEqual(self.cluster("a").members.current.host, "stored")
+        self.assertRaisesRegex(kvd.Error, "is not in", self.cluster)
+        self.assertRaisesRegex(kvd.Error, "not a login directory.*--dir", self.cluster, "./b")
+        os.remove("a/client.key")
+        self.assertRaisesRegex(kvd.Error, "cannot read.*client.key", self.cluster, login)
+        for text in ("", "[]", "{}", '{"endpoints": ["a"]}'):
+            pathlib.Path("a/renewal.json").write_text(text)
+            self.assertRaisesRegex(kvd.Error, "renewal.json is damaged", self.cluster, login)
+
+    def test_a_client_follows_a_replaced_login_directory_and_reads_its_recovery_mark(self):
+        def hosts():
+            members.refresh()
+            return [one.host for one in members.ranked()]
+
+        link = pathlib.Path(self.home, "link")
+        link.symlink_to(self.write_login("first", "one:1"))
+        (link / "recovery.json").write_text(json.dumps(
+            {"origin": 7, "cluster": 1, "rank": 2, "revision": 9, "endpoints": "one:1"}))
+        with contextlib.chdir(self.home):
+            members = self.cluster("./link").members
+        self.assertTrue(members.is_replaced(
+            Message(encode((2, encode((1, 7))), (3, encode((1, 1)))))))
+        link.unlink()
+        with unittest.mock.patch("kvd._log.warning"):
+            self.assertEqual(hosts(), ["one"])
+        link.symlink_to(self.write_login("second", "two:1"))
+        self.assertEqual(hosts(), ["one", "two"])  # the current member stays until it fails

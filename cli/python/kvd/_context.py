@@ -1,4 +1,4 @@
-"""Reads a context that kvctl has stored, and applies its later changes to a client.
+"""Reads a context that kvctl has stored, or a login directory, and applies its later changes.
 
 It never writes a file. While the context is missing or unusable, the previous one applies.
 """
@@ -17,6 +17,7 @@ from ._cluster import Cluster
 from ._errors import Error
 from ._members import Member, parse
 from ._tasks import now
+from ._tls import Path
 
 _CHECK_SECONDS = 0.1  # between two reads of the file
 _UNSUPPORTED = ("discovery-srv", "insecure-skip-tls-verify", "token-file")
@@ -131,25 +132,52 @@ def _settings(stored: dict[str, Any]) -> _Settings:
     return settings
 
 
+def _read_login(directory: str) -> dict[str, Any]:
+    """Returns the context that a directory from kvctl login --dir stands for."""
+    path = pathlib.Path(directory, "renewal.json")
+    try:
+        endpoints = json.loads(path.read_bytes())["endpoints"]
+    except (FileNotFoundError, NotADirectoryError):
+        raise ValueError(f"{directory} is not a login directory: it has no renewal.json; create "
+                         f"one with kvctl login TOKEN --dir {directory}") from None
+    except OSError as error:
+        raise ValueError(f"cannot read {path}: {error.strerror}; the program's user needs access "
+                         "to the directory and its files") from None
+    except (ValueError, LookupError, TypeError):
+        endpoints = None
+    if not endpoints or not isinstance(endpoints, str):
+        raise ValueError(f"{path} is damaged; run kvctl login again")
+    return {"endpoints": endpoints, "cacert": directory + "/ca.crt",
+            "cert": directory + "/client.crt", "key": directory + "/client.key"}
+
+
 class Context:
     """The name is chosen once, so kvctl context use does not move a running client."""
 
-    def __init__(self, name: Optional[str]) -> None:
+    def __init__(self, name: Optional[Path]) -> None:
         self._checked = -math.inf
         self._trouble = ""
-        self._name = name
+        self._name = None if name is None else os.fspath(name)
+        self._directory = ""
         try:
-            self._name = _name_from_environment() if name is None else name
-            self._path = _path_from_environment() or _path_of_account()
+            self._name = _name_from_environment() if name is None else self._name
+            if self._name and ("/" in self._name or isinstance(name, os.PathLike)):
+                # Links stay unresolved, because Kubernetes updates a volume by replacing them.
+                self._directory = str(pathlib.Path(self._name).absolute())
+            else:
+                self._path = _path_from_environment() or _path_of_account()
             self.settings = self._read()
         except (OSError, ValueError) as error:
-            raise Error(f"{self._explain(error)}. To create a context, run kvctl login") from None
+            advice = "" if self._directory else ". To create a context, run kvctl login"
+            raise Error(self._explain(error) + advice) from None
 
     def _explain(self, error: Exception) -> str:
         subject = "a context" if self._name is None else f"the context {self._name!r}"
         return f"cannot use {subject}: {error}"
 
     def _read(self) -> _Settings:
+        if self._directory:
+            return _settings(_read_login(self._directory))
         try:
             root = json.loads(pathlib.Path(self._path).read_bytes() or '{"contexts": {}}')
             contexts = dict(root["contexts"])
@@ -186,8 +214,10 @@ class Context:
 
         members.configure(self.settings.members(), self.settings.fixed)
         members.refresh = refresh
+        path = f"{self._directory}/recovery.json" if self._directory else \
+            f"{self._path}-recoveries/{self._name}"
         with contextlib.suppress(OSError, ValueError, LookupError, TypeError):  # as kvctl does
-            mark = json.loads(pathlib.Path(f"{self._path}-recoveries/{self._name}").read_bytes())
+            mark = json.loads(pathlib.Path(path).read_bytes())
             seen = {parse(one, False).address for one in _endpoints(str(mark["endpoints"]))}
             if any(member.address in seen for member in members.ranked()):
                 members.note_recovery(*(int(mark[name])

@@ -82,10 +82,11 @@ class Client(Keys):
         self._services = Services(self._cluster)
 
     @classmethod
-    def from_context(cls: type[Self], name: Optional[str] = None, *,
+    def from_context(cls: type[Self], name: Optional[Path] = None, *,
                      timeout: Duration = 30.0) -> Self:
         """Returns a client for a context of kvctl login, by default the one that kvctl would use.
-        It follows later changes of the context and its files. Raises Error if there is no such
+        A name with a slash, or a path object, is a directory from kvctl login --dir. The client
+        follows later changes of the context and its files. Raises Error if there is no such
         context, or the package cannot use it."""
         context, client = Context(name), cls.__new__(cls)
         settings = context.settings
