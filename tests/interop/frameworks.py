@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Takes the gunicorn, FastAPI and Spring Boot examples through kills of the cluster's leader.
+"""Takes the gunicorn, FastAPI and Spring Boot examples through kills of the cluster's leader, and
+runs the Python package in the forked workers of Celery and uWSGI.
 
 Part of make interop. It installs Debian packages and runs Maven; a dependency that cannot be
 fetched fails the tests that need it.
@@ -9,10 +10,12 @@ import http.client
 import itertools
 import json
 import os
+import pathlib
 import re
 import shutil
 import signal
 import subprocess
+import textwrap
 import unittest
 from typing import Callable, TypeVar
 
@@ -196,12 +199,17 @@ class PythonApplication(WebApplication):
         subprocess.run([os.path.join(ROOT, "deploy/deps"), "frameworks"], check=True)
 
     def start_python(self, *arguments: str) -> Running:
-        path = os.path.join(EXAMPLES, "python") + ":" + os.path.join(ROOT, "cli", "python")
+        return self.start_with_context("/usr/bin/python3", "-m", *arguments)
+
+    def write_module(self, name: str, text: str) -> None:
+        pathlib.Path(self.cluster.folder, name + ".py").write_text(textwrap.dedent(text))
+
+    def start_with_context(self, *command: str) -> Running:
+        path = ":".join([EXAMPLES + "/python", ROOT + "/cli/python", self.cluster.folder])
         contexts = os.path.join(self.cluster.folder, "contexts.json")
         with open(contexts, "w", encoding="utf-8") as file:
             json.dump({"current": "app", "contexts": {"app": {"endpoints": self.endpoints}}}, file)
-        return self.start("/usr/bin/python3", "-m", *arguments, PYTHONPATH=path,
-                          KVCTL_CONTEXTS_FILE=contexts)
+        return self.start(*command, PYTHONPATH=path, KVCTL_CONTEXTS_FILE=contexts)
 
     def publish(self, greeting: str) -> None:
         self.client.put("/app/config/greeting", greeting)
@@ -283,6 +291,67 @@ class FastAPI(PythonApplication):
 
     def test_one_worker_runs_the_job(self) -> None:
         self.check_job()
+
+
+class Celery(PythonApplication):
+    key = "/app/services/workers/a@test"
+
+    def start_celery(self, *arguments: str) -> Running:
+        return self.start_python("celery", "--workdir", self.cluster.folder, "--config", "settings",
+                                 "-A", "celery_app", *arguments)
+
+    def setUp(self) -> None:
+        super().setUp()
+        os.mkdir(self.cluster.folder + "/queue")
+        self.write_module("settings", """
+            broker_url = "filesystem://"
+            broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue"}
+        """)
+        self.worker = self.start_celery("worker", "--hostname", "a@test", "--pool", "prefork",
+                                        "--concurrency", "2", "--max-tasks-per-child", "1")
+        wait("the worker is registered", lambda: self.client.get(self.key))
+
+    def test_replacements_in_a_registered_pool_run_their_tasks(self) -> None:
+        counts = self.client.watch("/app/counter")
+        for number in range(1, 7):
+            if number == 4:
+                self.kill_leader()
+                self.client.delete(self.key)
+            self.start_celery("call", "celery_app.count")
+            self.assertEqual(int(counts.next(SECONDS).kv.value), number)
+        wait("the registration is back", lambda: self.client.get(self.key))
+        self.worker.signal(signal.SIGTERM)
+        self.assertEqual(self.worker.process.wait(SECONDS), 0)
+        self.assertIsNone(self.client.get(self.key))
+
+    def test_the_registration_ends_with_a_killed_worker(self) -> None:
+        self.worker.signal(signal.SIGKILL)
+        wait("the key is gone", lambda: not self.client.get(self.key))
+
+
+class Uwsgi(PythonApplication):
+    def test_workers_and_their_replacements_connect_after_the_master_has_read_a_key(self) -> None:
+        self.write_module("site_app", """
+            import os, kvd
+            with kvd.Client.from_context() as first:
+                greeting = first.get("/app/config/greeting").value
+            client = kvd.Client.from_context()
+
+            def application(request, start_response):
+                with client.lock("/app/jobs") as lock:
+                    lock.put("/app/result", greeting)
+                start_response("200 OK", [("X-Worker", str(os.getpid()))])
+                return [greeting]
+        """)
+        self.publish("hello")
+        self.port = ports.take()
+        self.start_with_context("uwsgi_python3", "--master", "--enable-threads", "--processes",
+                                str(self.workers), "--module", "site_app", "--http-socket",
+                                "127.0.0.1:%d" % self.port)
+        before = self.await_greeting("hello")
+        os.kill(min(before), signal.SIGKILL)
+        self.kill_leader()
+        self.assertEqual(before - self.await_greeting("hello"), {min(before)})
 
 
 class SpringBoot(WebApplication):

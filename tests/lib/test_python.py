@@ -21,7 +21,7 @@ import package_errors
 import package_faults
 import report
 import secure
-from cluster import eventually
+from cluster import SERVER, environment, eventually
 from python_api import Asyncio, Blocking, Disruptions
 from python_context import ContextFiles, write_contexts
 from python_recipes import Recipes
@@ -32,6 +32,30 @@ import kvd
 from kvd._members import Members, parse
 from kvd._tasks import now
 from kvd._wire import Message, encode
+
+
+def run_pytest(case, *command, **variables):
+    """Runs a copy of the tests of the package and its examples, outside the checkout."""
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(drivers.PYTHON_PATH + "/tests", folder + "/tests")
+        shutil.copytree(drivers.ROOT + "/examples/python", folder + "/examples")
+        os.mkdir(folder + "/bin")
+        os.symlink(os.path.abspath(SERVER), folder + "/bin/kvd")
+        ended = subprocess.run(
+            command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            env=dict(environment(), PATH=folder + "/bin:" + os.environ["PATH"], **variables))
+    case.assertEqual(ended.returncode, 0, ended.stdout)
+
+
+class PythonDistribution(unittest.TestCase):
+    def test_the_tests_of_the_package_and_the_examples(self):
+        run_pytest(self, sys.executable, "-m", "pytest", "-p", "pytest_kvd",
+                   PYTHONPATH=drivers.PYTHON_PATH)
+
+    def test_the_version_is_that_of_the_server(self):
+        with open(drivers.ROOT + "/Makefile", encoding="utf-8") as file:
+            self.assertEqual(re.search(r"^VERSION := ([\d.]+)", file.read(), re.M)[1],
+                             kvd.__version__)
 
 
 class Python(packages.Behavior, unittest.TestCase):
@@ -54,6 +78,11 @@ class Python(packages.Behavior, unittest.TestCase):
     def test_the_example_of_the_manual(self):
         self.run_example(sys.executable, PYTHONPATH=drivers.PYTHON_PATH)
 
+    def test_the_example_with_a_login_directory(self):
+        self.run_example(sys.executable, PYTHONPATH=drivers.PYTHON_PATH, HOME="",
+                         KVCTL_CONTEXTS_FILE=os.devnull,
+                         KVCTL_CONTEXT=os.path.dirname(login_files(self.cluster)["cert_file"]))
+
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
     def test_installation_from_a_git_url_and_from_a_wheel(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -61,14 +90,15 @@ class Python(packages.Behavior, unittest.TestCase):
                                                                              "cli/python")
             pip = [folder + "/env/bin/pip", "-q"]
             subprocess.run([sys.executable, "-m", "venv", folder + "/env"], check=True)
-            subprocess.run([*pip, "install", url], check=True)
+            subprocess.run([*pip, "install", url, "pytest"], check=True)
             self.run_example(folder + "/env/bin/python")
 
             subprocess.run([*pip, "wheel", "--no-deps", "-w", folder, url], check=True)
-            wheel, = glob.glob(folder + "/kvd-*-py3-none-any.whl")
+            wheel, = glob.glob(folder + "/kvd-%s-py3-none-any.whl" % kvd.__version__)
             subprocess.run([*pip, "install", "--force-reinstall", "--no-deps", wheel], check=True)
             self.run_example(folder + "/env/bin/python")
             self.assertTrue(glob.glob(folder + "/env/lib/*/site-packages/kvd/py.typed"))
+            run_pytest(self, folder + "/env/bin/pytest")
 
     def test_a_client_follows_its_context_to_another_member_and_other_files(self):
         stored, folder = self.cluster.app.credentials(), self.cluster.folder
@@ -202,7 +232,7 @@ class PythonErrors(package_errors.Errors, unittest.TestCase):
 
 # The tests mostly wait for timeouts, so each of these groups runs in a process of its own.
 GROUPS = ([Python, PythonCertificates, Recipes, ContextFiles, Dials], [PythonFaults, Application],
-          [Disruptions, Network],
+          [Disruptions, Network], [PythonDistribution],
           [Blocking, Asyncio, PythonLostReplies, PythonErrors, PythonEndpoints])
 
 
