@@ -170,17 +170,34 @@ static bool needs_move(int why)
 
 /* ---- opening ---- */
 
+static uintmax_t inode_in(const char *mark)
+{
+    char *note = folder_swap_note(mark);
+    uintmax_t inode = take_inode(note);
+
+    free(note);
+    return inode;
+}
+
+/* Is the commit complete, and only the mark left of the previous directory? */
+static bool is_orphaned(const struct folder_swap *swap, uintmax_t good)
+{
+    uintmax_t present = inode_of(swap->folder);
+
+    return good != 0 && good != present && !folder_exists(swap->last) &&
+           inode_in(swap->mark) == present;
+}
+
 /* Completes or undoes a commit or a rollback that was interrupted. */
 static void recover(const struct folder_swap *swap)
 {
-    char *note = folder_swap_note(swap->last_mark);
-    uintmax_t good = take_inode(note);
+    uintmax_t good = inode_in(swap->last_mark);
     char *copy = folder_beside(swap->folder, ".copy");
 
     if (good != 0 && good == inode_of(swap->next)) {
         rename(swap->next, swap->last);
     }
-    if (!has_entries(swap->folder)) {
+    if (!has_entries(swap->folder) || is_orphaned(swap, good)) {
         unlink(swap->last_mark);
     } else if (good == inode_of(swap->folder) || access(swap->last, F_OK) != 0) {
         rename(swap->last_mark, swap->mark);
@@ -191,7 +208,6 @@ static void recover(const struct folder_swap *swap)
     folder_discard(swap->folder, swap->next);
     folder_remove(copy);
     free(copy);
-    free(note);
 }
 
 bool folder_swap_has_last(const struct folder_swap *swap)

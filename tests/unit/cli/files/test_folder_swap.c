@@ -189,6 +189,20 @@ Test(folder_swap, the_way_back_survives_a_crash_at_every_step)
     folder_swap_close(&swap);
 }
 
+Test(folder_swap, a_mark_that_outlives_its_directory_does_not_relabel_the_new_one)
+{
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0);
+    commit("old");
+    commit("new");
+    folder_remove(swap.last);
+
+    reopen();
+
+    expect_note(swap.mark, "new");
+    cr_assert_neq(access(swap.last_mark, F_OK), 0);
+    folder_swap_close(&swap);
+}
+
 Test(folder_swap, an_emptied_folder_is_no_copy)
 {
     cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0);
