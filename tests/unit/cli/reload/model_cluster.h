@@ -15,7 +15,7 @@
 
 struct change {
     char key[48];
-    char value[1800];
+    char value[3600]; /* a full halt marker */
     int64_t lease;
     bool deleted;
     int64_t rev;

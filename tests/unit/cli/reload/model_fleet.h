@@ -523,7 +523,7 @@ static void change_key_value(void)
         verify(!wait_for(0, true), "5: --wait succeeds for a bad value");
         pause_ms(draw(20000));
     } else if (kind == 1) {
-        stop_host();
+        cut_power(); /* --wait would not wait for a stopped host */
         start_host();
         pause_ms(draw(500));
     } else if (kind == 2 && here()->options.each && fleet.busy_ms == 0) {

@@ -104,7 +104,7 @@ static void crash_for_a_while(void)
     if (fleet.busy_ms != 0) {
         return;
     }
-    pause_ms(BOOT_MS);
+    release_good(); /* with an added file, each start would be the trial of a change */
     here()->wedged_ms = NEVER;
     reboot_host();
     watch_crash_loop();
