@@ -1,6 +1,5 @@
 /* Counts the failures that a host could not revert. A service manager restarts kvctl
- * after each of them, and the new trial alone would look healthy. The count is only
- * reported: no decision depends on it. */
+ * after each of them, and the new trial alone would look healthy. */
 #include <limits.h>
 
 #include "cli/reload/rollout_parts.h"

@@ -27,13 +27,26 @@ void trial_fall_back(struct rollout *r, const struct rollout_event *event)
     trial_begin(r, PHASE_TRIAL, event->now_ms);
 }
 
+/* A restart of kvctl may have interrupted the retries of --each. */
+static bool is_recovery(const struct rollout *r)
+{
+    const struct rollout_verdict *wanted = &r->verdicts.wanted;
+
+    return r->trial.phase == PHASE_RECOVERY ||
+           (r->rules.each && r->trial.phase == PHASE_TRIAL && !r->good.known &&
+            wanted->state == HOST_FAILED &&
+            strcmp(r->exits.reverted, wanted->version.content) == 0);
+}
+
 /* A halt that this host caused ends in the round in which it finds itself settled. */
 void trial_settle(struct rollout *r)
 {
-    if (r->trial.phase == PHASE_RECOVERY) {
+    bool recovered = is_recovery(r);
+
+    if (recovered) {
         verdicts_pardon(r);
     }
-    if (r->trial.phase == PHASE_RECOVERY || (r->rules.slots && !r->slot.held)) {
+    if (recovered || (r->rules.slots && !r->slot.held)) {
         request(r, ROLLOUT_REREAD);
     }
     trial_move(r, PHASE_SETTLED);

@@ -582,6 +582,21 @@ Test(model, a_second_attempt_does_not_hide_that_both_releases_have_failed)
     end_story();
 }
 
+Test(model, a_reboot_before_the_recovery_of_a_command_keeps_the_second_attempt)
+{
+    begin_story(LAYER_RELEASES, LAYER_NONE, true);
+    pause_ms(BOOT_MS);
+    here()->wedged_ms = NEVER;
+    publish(0, "");
+    pause_ms(BOOT_MS);
+    cut_power();
+    here()->wedged_ms = 0;
+    start_host();
+    pause_ms(2 * BOOT_MS);
+    require(all_run(0, "main=r2;"), "the release is not tried again");
+    end_story();
+}
+
 Test(model, a_rollback_waits_for_the_trial_of_the_restored_files)
 {
     int previous;
