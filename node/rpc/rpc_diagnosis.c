@@ -339,6 +339,9 @@ void rpc_report(struct call *call)
     reply.wall_ms = env_wall_ms(node->env);
     reply.uptime_ms = (int64_t)(env_mono_ms(node->env) - node->self_notes.began_ms);
     reply.auth_enabled = kv_auth_enabled(node->kv);
+    if (reply.auth_enabled && call->user != NULL) {
+        reply.user = (char *)call->user;
+    }
     reply.listens_beyond = config_serves_beyond(node->config);
     reply.demands_certs = node->config->client_tls.trusted_ca_file != NULL;
     reply.cert_managed = node->trust.peers != NULL;
