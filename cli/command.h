@@ -65,6 +65,7 @@ extern const struct command command_elect;
 extern const struct command command_why;
 extern const struct command command_doctor;
 extern const struct command command_top;
+extern const struct command command_console;
 extern const struct command command_du;
 extern const struct command command_compaction;
 extern const struct command command_revision_advance;

@@ -285,6 +285,7 @@ void help_overview(FILE *out)
         {NULL, &command_reload},
         {NULL, &command_release_switch},
         {"Cluster", &command_doctor},
+        {NULL, &command_console},
         {NULL, &command_endpoint_status},
         {NULL, &command_member_list},
         {NULL, &command_snapshot_save},

@@ -320,6 +320,7 @@ const struct command *const commands[] = {
     &command_why,
     &command_doctor,
     &command_top,
+    &command_console,
     &command_du,
     &command_compaction,
     &command_revision_advance,

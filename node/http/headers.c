@@ -18,6 +18,7 @@ static const char *const known[NHEADERS] = {
     [HEADER_HOST] = "host",
     [HEADER_IF_NONE_MATCH] = "if-none-match",
     [HEADER_TRANSFER_ENCODING] = "transfer-encoding",
+    [HEADER_CONSOLE_SECRET] = "kvd-console-secret",
 };
 
 void headers_init(struct headers *headers)

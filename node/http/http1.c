@@ -346,17 +346,40 @@ static int on_header_value(llhttp_t *parser, const char *at, size_t len)
     return rc;
 }
 
+static struct web_call call_of(const struct http1 *http1)
+{
+    return (struct web_call){
+        .origin = headers_get(&http1->headers, HEADER_ORIGIN),
+        .host = http1->resolved.host,
+        .path = http1->path,
+        .secret = headers_get(&http1->headers, HEADER_CONSOLE_SECRET),
+    };
+}
+
 /* Of a program, or of the console: to others a browser would lend the rights of who looks
  * at the page. */
 static bool is_welcome(const struct http1 *http1)
 {
-    const struct web_call call = {
-        .origin = headers_get(&http1->headers, HEADER_ORIGIN),
-        .host = http1->resolved.host,
-        .path = http1->path,
-    };
+    const struct web_call call = call_of(http1);
 
-    return call.origin.len == 0 || http1->pages->takes_call(http1->node, &call);
+    return call.origin.len == 0 || http1->pages->screen != NULL ||
+           http1->pages->takes_call(http1->node, &call);
+}
+
+/* Returns false after rejecting the request. */
+static bool screen(struct http1 *http1)
+{
+    const struct web_call call = call_of(http1);
+    const char *why = NULL;
+    int status = 0;
+
+    if (http1->pages->screen != NULL) {
+        status = http1->pages->screen(http1->owner, &call, &why);
+    }
+    if (status != 0) {
+        refuse(http1, status, why);
+    }
+    return status == 0;
 }
 
 /* An HTTP/1.0 client would take an interim response for the final one. */
@@ -464,7 +487,7 @@ static int on_headers_complete(llhttp_t *parser)
     bool has_body = parser->flags & F_CHUNKED ||
                     (parser->flags & F_CONTENT_LENGTH && parser->content_length > 0);
 
-    if (!check_framing(http1) || !route(http1)) {
+    if (!check_framing(http1) || !route(http1) || !screen(http1)) {
         return -1;
     }
     parser->upgrade = 0; /* no other protocol is offered: the request counts as it is */

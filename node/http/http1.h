@@ -45,6 +45,7 @@ struct web_call {
     struct slice origin; /* of the page, and where it was sent to, as the browser says */
     struct slice host;
     const struct gateway_path *path;
+    struct slice secret; /* the Kvd-Console-Secret header */
 };
 
 void page_render_error(int status, const char *text, struct page *out);
@@ -59,6 +60,9 @@ struct http1_pages {
     void (*render)(struct node *node, const struct page_request *request, bool read_ok,
                    struct page *out);
     bool (*takes_call)(struct node *node, const struct web_call *call);
+    /* Optional; replaces takes_call. Sees every request before its body, with a NULL path
+     * for a page. Returns 0 to accept it, or an HTTP status and *why. */
+    int (*screen)(void *owner, const struct web_call *call, const char **why);
 };
 
 /* ready is called when a probe came back and there is output. The gateway, if there is

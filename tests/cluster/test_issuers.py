@@ -17,6 +17,7 @@ import kvctl
 import provider
 import report
 from cluster import SERVER, Cluster, environment, eventually, is_kvd
+from support.local_console import LocalConsole
 
 SSO = "https://sso.example.com/realms/prod"
 KUBERNETES = "https://kubernetes.default.svc.cluster.local"
@@ -84,6 +85,12 @@ class Issuers(unittest.TestCase):
             self.assertIn("permission denied", done.stderr)
         who = kvctl.must(self.members, "--user", "root:root", "log", "--prefix", "/app/sso")
         self.assertIn("alice", who)
+
+    def test_the_console_learns_the_user_of_a_token(self):
+        self.show(provider.token(self.keys[0], ALICE))
+        with LocalConsole(environment(), "--endpoints", self.members[0].endpoint,
+                          "--token-file", self.shown) as console:
+            self.assertEqual(console.call("kvd/diagnosis/report")[1]["user"], "alice")
 
     def test_claims_map_to_users(self):
         admin = dict(ALICE, preferred_username="bob", realm_access={"roles": ["x", "kvd-admin"]})

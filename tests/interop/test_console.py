@@ -3,6 +3,7 @@
 
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -16,10 +17,13 @@ import ports
 import report
 import secure
 from cluster import Cluster, eventually
+from relay import Relay
 from rest import Rest, b64
 from support.app_cluster import AppCluster
+from support.local_console import LocalConsole, limited_user
 
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
+MANUAL = pathlib.Path(browser.ROOT, "docs", "console.md")
 MANY = 12000
 SECONDS = 30
 # Errors from the console's own requests, or from an unreachable member.
@@ -551,10 +555,10 @@ class Users(unittest.TestCase):
             page.sees("Your session has expired", "Password")
             self.assertNotIn("/app/", page.text())
 
-    def test_the_manual_opens_the_console_of_a_managed_cluster(self):
+    def test_a_member_asks_for_a_password_despite_a_certificate(self):
         browser.fetch()
-        with open(os.path.join(browser.ROOT, "docs", "console.md"), encoding="utf-8") as manual:
-            set_password, convert = map(str.split, re.findall(r"^\w+\$ (.*)", manual.read(), re.M))
+        set_password, convert = map(str.split, re.findall(
+            r"`((?:kvctl user passwd|openssl) .*?)`", MANUAL.read_text(encoding="utf-8")))
         with AppCluster("console-managed", size=1) as cluster:
             member, user = cluster.start_and_wait().members[0], cluster.app
             member.kvctl("put", "/app/mode", "fast")
@@ -570,6 +574,79 @@ class Users(unittest.TestCase):
                 page.press("app", "\t")
                 page.press("secret", "\n")
                 page.sees("fast")
+
+
+@fetches
+class ThroughKvctl(unittest.TestCase):
+    def start(self, size):
+        browser.fetch()
+        self.cluster = self.enterContext(AppCluster("console-kvctl", size=size)).start_and_wait()
+        self.cluster.kvctl("put", "/app/mode", "fast")
+        self.cluster.kvctl("put", "/secret/b", "hidden")
+        self.user = limited_user(self.cluster, "alice")
+        return self.enterContext(Page())
+
+    def test_the_manual_opens_it_with_one_command(self):
+        page = self.start(1)
+        options = re.search(r"\$ kvctl console(.*)", MANUAL.read_text(encoding="utf-8"))[1].split()
+        with LocalConsole(self.user.environment, *options, BROWSER="true",
+                          XDG_RUNTIME_DIR=self.user.dir) as console:
+            console.call("auth/status")  # it serves once it has started the browser
+            page.browser.get(next(pathlib.Path(self.user.dir).glob("*.html")).as_uri())
+            page.sees("is leader", "/app/mode", "alice")
+            self.assertNotRegex(page.text(), "/secret/|Sign|denied")
+            self.assertNotIn(console.secret, page.browser.current_url)
+            self.assertEqual(page.browser.get_cookies(), [])
+            page.open(console, "keys//app/mode")
+            page.browser.refresh()
+            page.sees("fast")
+            self.cluster.kvctl("put", "/app/mode", "careful")
+            page.sees("careful")
+            self.assertEqual(page.browser_errors(), [])
+
+            self.cluster.kvctl("user", "revoke-role", "alice", "alice")
+            page.sees("You do not have permission to read this key")
+            self.cluster.kvctl("user", "grant-role", "alice", "alice")
+            page.sees("careful")
+            self.cluster.kvctl("cert", "revoke", "alice")
+            page.misses("careful")
+            page.sees("kvctl login")
+
+    def test_a_tunnel_works_and_each_start_needs_its_own_url(self):
+        page, port = self.start(1), ports.take()
+        tunnel = Relay(port)
+        self.addCleanup(tunnel.close)
+        base = "http://localhost:%d/ui/" % tunnel.port
+        for is_first in (True, False):
+            with LocalConsole(self.user.environment, "--port", str(port)) as console:
+                if is_first:
+                    page.browser.get(base)
+                page.sees("Open the complete URL")
+                page.browser.get(base + "#secret=" + console.secret)
+                page.misses("Open the complete URL")
+                page.sees("/app/mode")
+            page.sees("kvctl console has not responded", "Health unknown")
+
+    def test_it_outlasts_a_hang_and_the_loss_of_the_quorum(self):
+        page = self.start(3)
+        with LocalConsole(self.user.environment) as console:
+            page.browser.get(console.url)
+            page.sees("3 of 3 members")
+            first, second, last = sorted(
+                self.cluster.members, key=lambda one: "This member, " + one.name not in page.text())
+            first.pause()
+            page.sees("2 of 3 members")
+            first.kill()
+            second.kill()
+            page.sees("1 of 3 members", "no leader")
+            page.browser.refresh()
+            page.sees("1 of 3 members", "no leader", "alice", "cannot be read without a leader")
+            last.kill()
+            page.sees("Health unknown")
+            self.cluster.start_and_wait()
+            self.cluster.kvctl("put", "/app/after", "1")
+            page.sees("3 of 3 members", "/app/mode", "/app/after")
+            eventually("no problem is shown", lambda: page.text("#notice") == "")
 
 
 if __name__ == "__main__":

@@ -1,10 +1,12 @@
-// API calls to the member that served this page. The auth token is kept only here, in memory, so it
-// is lost when the page is closed or reloaded.
+// API calls to the member or the kvctl console that served this page. The auth token is kept only
+// here, in memory, so it is lost when the page is closed or reloaded.
 
 import {fromPermission, joined, asRequest} from "./ranges.mjs";
+import {secret} from "./secret.mjs";
 
 const TIMEOUT = "8S";
 const DEADLINE_MS = 10000;
+const HEALTH_TRIES = 3;
 const UNAUTHENTICATED = 16;
 const NO_USER = "etcdserver: user name is empty";
 
@@ -52,6 +54,9 @@ function postOptions(path, body) {
     if (token !== null) {
         headers.Authorization = token;
     }
+    if (secret !== null) {
+        headers["Kvd-Console-Secret"] = secret;
+    }
     if (path !== "watch") {
         headers["Grpc-Timeout"] = TIMEOUT;
     }
@@ -89,6 +94,24 @@ export async function call(path, request = {}) {
         throw refused(reply.status, answer);
     }
     return answer;
+}
+
+// The responses {status, report, members}, which need no quorum. kvctl console may switch members
+// between two calls, and a status must not be combined with another member's report.
+export async function readHealth(ask = call) {
+    for (let tries = 1; ; tries++) {
+        const [status, report, list] = await Promise.all([
+            ask("maintenance/status"),
+            ask("kvd/diagnosis/report"),
+            ask("cluster/member/list", {linearizable: false}),
+        ]);
+        if (secret === null || status.header.member_id === report.header.member_id) {
+            return {status, report, members: list.members || []};
+        }
+        if (tries === HEALTH_TRIES) {
+            throw new Refused(503, 0, "kvctl is switching between members");
+        }
+    }
 }
 
 // ---- authentication and permissions ----

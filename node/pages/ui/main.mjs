@@ -12,6 +12,7 @@ import {locks} from "./locks.mjs";
 import {overview} from "./overview.mjs";
 import {link, setClock} from "./parts.mjs";
 import {releases} from "./releases.mjs";
+import {secret, takeSecret} from "./secret.mjs";
 import {signInForm} from "./sign_in.mjs";
 import {aloneView} from "./alone.mjs";
 
@@ -51,15 +52,18 @@ let seen = 0; // the last revision that the watch delivered
 let watching = null;
 let timer = null;
 let againMs = 0; // when view.again last ran
-let knownAuthRevision = null; // the auth revision of app.ranges
+let knownAccess = null; // the user and the auth revision of app.ranges
+let checking = false; // checkPermissions is running
 let alone = null; // the fallback view, if this address accepts no API calls
-const problems = {poll: "", view: ""};
+const problems = {poll: "", access: "", view: ""};
 
 // ---- drawing ----
 
 function isStale() {
     return lostMs !== 0 || (updatedMs !== 0 && Date.now() - updatedMs > STALE_MS);
 }
+
+const hasNoLeader = () => !isStale() && app.verdict?.leader === null;
 
 function drawAge() {
     const age = view && updatedMs && "updated " + spanOf(Date.now() - updatedMs) + " ago";
@@ -78,7 +82,9 @@ function drawFrame() {
     );
     fill(
         at("who"),
-        app.user === null ? [] : [plain(app.user), " ", h("button", {onclick: leave}, "Sign out")],
+        app.user === null
+            ? []
+            : [plain(app.user), " ", secret === null && h("button", {onclick: leave}, "Sign out")],
     );
     const {verdict, rows} = app;
     fill(
@@ -103,18 +109,20 @@ function drawNotice() {
     const others = app.rows.filter((row) => !row.self).flatMap((row) => row.urls);
     fill(
         at("notice"),
-        lostMs || (isStale() && !problems.poll)
+        isStale() && !problems.poll
             ? [
                   h(
                       "p",
                       {class: "bad"},
-                      "This member has not responded for " +
+                      (secret === null ? "This member" : "kvctl console") +
+                          " has not responded for " +
                           spanOf(Date.now() - (updatedMs || lostMs)) +
                           "; showing the last known state. ",
-                      others.length > 0 && ["Try ", others.map((url) => [link(url), " "])],
+                      secret === null &&
+                          others.length > 0 && ["Try ", others.map((url) => [link(url), " "])],
                   ),
               ]
-            : [problems.poll, problems.view]
+            : [...new Set([problems.poll || problems.access, problems.view])]
                   .filter(Boolean)
                   .map((text) => h("p", {class: "warn"}, text)),
     );
@@ -145,19 +153,14 @@ function draw() {
 // ---- polling ----
 
 async function poll() {
-    const status = await api.call("maintenance/status");
-    const [report, list] = await Promise.all([
-        api.call("kvd/diagnosis/report"),
-        api.call("cluster/member/list", {linearizable: false}),
-    ]);
-    setClock(Number(report.wall_ms));
-    app.polled = {status, report, members: list.members || []};
+    app.polled = await api.readHealth();
+    setClock(Number(app.polled.report.wall_ms));
     app.rows = membersOf(app.polled, before);
     app.verdict = assess(app.polled, app.rows);
     before = furthestOf(app.polled);
     markUpdated();
-    if (app.user !== null) {
-        await checkPermissions();
+    if (secret !== null) {
+        app.user = app.polled.report.user ?? app.user;
     }
 }
 
@@ -175,17 +178,30 @@ function markUpdated() {
 }
 
 // Reloads the view after a permission change, to remove data that the user may no longer read.
-async function checkPermissions() {
-    const {authRevision} = await api.call("auth/status");
-    if (authRevision !== knownAuthRevision) {
-        const isFirst = knownAuthRevision === null;
-        app.ranges = await api.readable(app.user);
-        knownAuthRevision = authRevision;
-        if (!isFirst) {
+async function readPermissions() {
+    const {enabled, authRevision} = await api.call("auth/status");
+    const user = enabled ? app.user : null;
+    const access = JSON.stringify([user, authRevision]);
+    if (access !== knownAccess) {
+        app.ranges = await api.readable(user);
+        knownAccess = access;
+        if (view) {
             unfollow();
             view = null;
             await route();
         }
+    } else if (problems.access) {
+        onEvents(null); // the quorum is back, and a read of the view may have failed
+    }
+}
+
+// This needs a quorum, so the health data must not wait for it. It also makes kvctl console leave a
+// member that is cut off from the quorum.
+async function checkPermissions() {
+    if (!checking && (app.user !== null || secret !== null)) {
+        checking = true;
+        await attempt("access", readPermissions);
+        checking = false;
     }
 }
 
@@ -200,7 +216,10 @@ async function attempt(what, work) {
             console.error(error);
         } else if (error.status === 0) {
             lostMs = lostMs || Date.now();
+            problems.poll = "";
             unfollow(); // its connection may be dead too
+        } else if (secret !== null && what !== "poll" && error.status === 503 && hasNoLeader()) {
+            problems[what] = "Keys, locks and releases cannot be read without a leader.";
         } else {
             problems[what] = error.denied ? "Permission denied for some data" : error.message;
         }
@@ -223,6 +242,9 @@ async function tick() {
         return;
     }
     await attempt("poll", alone ? pollAlone : poll);
+    if (!lostMs && !alone && view) {
+        checkPermissions();
+    }
     if (!lostMs && view && view.again && Date.now() - againMs > view.everyMs) {
         refresh();
     }
@@ -340,15 +362,20 @@ async function begin(why) {
     unfollow();
     view = null;
     seen = 0;
-    problems.view = "";
+    problems.view = problems.access = "";
     ["nav", "pulse", "age", "who", "notice", "main"].forEach((id) => fill(at(id), []));
     if (await api.needsSignIn()) {
         app.user = await signInForm(at("main"), why);
-        knownAuthRevision = null;
     }
+    knownAccess = null;
     problems.poll = "";
     await attempt("poll", poll);
-    await route();
+    if (app.verdict?.leader) {
+        await checkPermissions();
+        await route();
+    } else {
+        route(); // its reads may wait for a quorum
+    }
     await tick();
 }
 
@@ -359,13 +386,13 @@ async function start(why = "") {
         if (!(error instanceof api.Refused)) {
             throw error;
         }
-        if (NO_CALLS.includes(error.status)) {
+        if (secret === null && NO_CALLS.includes(error.status)) {
             alone = view = aloneView(app, error);
             await tick();
             return;
         }
         lostMs = error.status === 0 ? lostMs || Date.now() : 0;
-        problems.poll = error.message;
+        problems.poll = lostMs ? "" : error.message;
         drawNotice();
         setTimeout(start, POLL_MS);
     }
@@ -376,7 +403,7 @@ api.whenSignedOut(() => {
         start("Your session has expired.");
     }
 });
-window.addEventListener("hashchange", route);
+window.addEventListener("hashchange", () => (takeSecret() ? location.reload() : route()));
 document.addEventListener("visibilitychange", () => (document.hidden ? unfollow() : tick()));
 document.addEventListener("keydown", (event) => {
     const isText = /INPUT|SELECT/.test(document.activeElement.nodeName);
@@ -394,4 +421,5 @@ document.addEventListener("keydown", (event) => {
 // Independent of any response, so that the page ages even while its requests hang.
 setInterval(() => (isStale() === drawnStale ? drawAge() : draw()), 1000);
 at("skip").onclick = () => at("main").focus();
+takeSecret();
 start();

@@ -221,7 +221,11 @@ export function overview(app) {
         journal = await call("kvd/diagnosis/notes", {since_ms: Math.round(nowMs() - DAY_MS)});
     }
 
-    const timeline = (rows, self) => timelineOf(journal.notes, rows, self, journal.recoveries);
+    // After a failover of kvctl console, the journal is still that of the previous member.
+    function timeline(rows, self) {
+        const author = rows.find((row) => row.id === journal.header.member_id)?.name ?? self;
+        return timelineOf(journal.notes, rows, author, journal.recoveries);
+    }
 
     function draw() {
         const {verdict, polled, rows} = app;

@@ -2,6 +2,7 @@
 
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
+import {secret} from "./secret.mjs";
 
 export const card = (title, ...children) =>
     h("section", {class: "card", "aria-label": title}, h("h2", {}, title), ...children);
@@ -90,6 +91,9 @@ export const hostOf = (url) => url.replace(/^https?:\/\//, "");
 export function link(url) {
     if (!/^https?:\/\/[^/]+$/.test(url)) {
         return plain(url);
+    }
+    if (secret !== null) {
+        return hostOf(url); // kvctl has the credentials for the members, not the browser
     }
     return h("a", {href: url + "/ui/", rel: "noreferrer"}, hostOf(url));
 }

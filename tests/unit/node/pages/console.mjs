@@ -590,6 +590,47 @@ tests["a browser shows its certificate with each call"] = async () => {
     assert.deepEqual(sent, ["same-origin"]);
 };
 
+// Runs work in a tab that was opened with the URL of kvctl console.
+async function throughKvctl(work) {
+    const {takeSecret} = await from("secret");
+    const stored = new Map();
+    const fakes = {
+        location: {hash: "#secret=12ab"},
+        history: {replaceState: (state, title, url) => (fakes.location.hash = url)},
+        sessionStorage: {setItem: stored.set.bind(stored), getItem: (k) => stored.get(k) ?? null},
+    };
+    const {fetch} = globalThis;
+    Object.assign(globalThis, fakes);
+    try {
+        assert.ok(takeSecret());
+        await work(takeSecret);
+    } finally {
+        stored.clear();
+        takeSecret();
+        globalThis.fetch = fetch;
+        Object.keys(fakes).forEach((name) => delete globalThis[name]);
+    }
+}
+
+tests["the secret leaves the URL, survives a reload and travels in a header"] = () =>
+    throughKvctl(async (reload) => {
+        assert.equal(location.hash, "#/");
+        assert.ok(!reload());
+        globalThis.fetch = async (path, {headers}) => new Response(JSON.stringify(headers));
+        const headers = await (await from("api")).call("auth/status");
+        assert.equal(headers["Kvd-Console-Secret"], "12ab");
+    });
+
+tests["the health data of two members is never combined"] = () =>
+    throughKvctl(async () => {
+        const {readHealth} = await from("api");
+        const by = (member) => async (path) => ({header: {member_id: member(path)}});
+        let calls = 0;
+        const {status, report} = await readHealth(by(() => (calls++ === 0 ? "1" : "2")));
+        assert.deepEqual([status.header.member_id, report.header.member_id], ["2", "2"]);
+        await assert.rejects(readHealth(by((path) => path)), /switching between members/);
+    });
+
 let failed = 0;
 for (const [name, test] of Object.entries(tests)) {
     try {
