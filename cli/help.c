@@ -91,6 +91,8 @@ static const struct {
      "and exits with code 128. Set KVCTL_NESTED_CLUSTER to enclosing or\n"
      "exported to choose for a whole script. Another member of the same cluster,\n"
      "or a write with the enclosing lock's fence, is not ambiguous.\n\n"
+     "A name with a slash, such as /etc/app/kvd, is a directory from kvctl login\n"
+     "--dir. It needs no contexts file, and is renewed unless it is read-only.\n\n"
      "Contexts are stored in $KVCTL_CONTEXTS_FILE or, by default, in\n"
      "kvctl/contexts.json under $XDG_CONFIG_HOME or ~/.config. Without these\n"
      "variables and HOME, as in a system unit, kvctl uses the file in the\n"
