@@ -87,7 +87,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct console_options *options = values;
     struct console_server server;
     struct browser browser = {0};
-    struct signals signals;
+    struct signals signals = {.fd = -1};
     enum exit_code code;
     struct err why;
     char *url;
@@ -95,13 +95,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (options->port < 0 || options->port > UINT16_MAX) {
         return command_fail(err, EXIT_ARGUMENTS, "--port must be from 0 to 65535");
     }
-    if (signals_open(&signals, err) != 0 ||
-        console_server_open(&server, (uint16_t)options->port, err) != 0) {
-        signals_close(&signals);
+    if (console_server_open(&server, (uint16_t)options->port, err) != 0) {
         return EXIT_ERROR;
     }
     url = mem_printf("http://127.0.0.1:%d/ui/#secret=%s", server.port, server.secret);
     code = exit_code_of(connect_upstream(session, &server.upstream, err));
+    /* Until here, Ctrl-C acts at once. The client's threads block all signals. */
+    if (code == EXIT_OK && signals_open(&signals, err) != 0) {
+        code = EXIT_ERROR;
+    }
     if (code == EXIT_OK) {
         fprintf(session->printer.out, "%s\n", url);
         code = session_flush(session, err);
@@ -133,7 +135,7 @@ const struct command command_console = {
         "read what you can read.\n\n"
         "Examples:\n"
         "  kvctl console\n"
-        "  kvctl console --port 8379    # for ssh -L 8379:127.0.0.1:8379\n",
+        "  kvctl console --context staging --no-browser\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

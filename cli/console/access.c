@@ -51,7 +51,7 @@ static bool is_origin_of(struct slice origin, struct slice host)
 int access_check(const char *secret, const struct web_call *call, const char **why)
 {
     if (!is_loopback(call->host)) {
-        *why = "kvctl console accepts only localhost or a loopback address in the URL.";
+        *why = "kvctl console accepts only a loopback host in the URL; use 127.0.0.1.";
         return 403;
     }
     if (call->origin.len > 0 && !is_origin_of(call->origin, call->host)) {

@@ -23,7 +23,10 @@ static const char *variable_or(const char *name, const char *otherwise)
 
 static int write_redirect(struct browser *browser, const char *url, struct err *err)
 {
-    const char *directory = variable_or("XDG_RUNTIME_DIR", variable_or("TMPDIR", "/tmp"));
+    /* A sandboxed browser may have its own temporary directory. */
+    const char *home = variable_or("HOME", "");
+    const char *directory =
+        access(home, W_OK) == 0 ? home : variable_or("TMPDIR", "/tmp");
     char *file = mem_printf("%s/kvctl-console-XXXXXX" SUFFIX, directory);
     int fd = mkostemps(file, sizeof(SUFFIX) - 1, O_CLOEXEC); /* mode 0600 */
     int rc = 0;
@@ -103,10 +106,6 @@ int browser_open(struct browser *browser, const char *url, const sigset_t *mask,
         return ERR_IO;
     }
     error = spawn(browser, program, mask);
-    if (error == ENOENT && strpbrk(program, ": ") != NULL) {
-        program = "xdg-open"; /* it understands lists and arguments in $BROWSER */
-        error = spawn(browser, program, mask);
-    }
     return error == 0 ? 0 : err_set(err, ERR_IO, "%s: %s", program, strerror(error));
 }
 

@@ -61,7 +61,7 @@ static void send_error(struct wire_call *call, const struct client_request *requ
     enum refusal refusal = refusal_in(err);
 
     if (refusal == REFUSAL_KEY_UNLISTED || refusal == REFUSAL_AUTH_FAILED ||
-        refusal == REFUSAL_USER_EMPTY) {
+        refusal == REFUSAL_USER_EMPTY || refusal == REFUSAL_TOKEN_NO_USER) {
         wire_finish(call, GRPC_UNAUTHENTICATED, err->text);
     } else if (err->code == ERR_REFUSED && request->grpc_code != GRPC_OK) {
         wire_finish(call, request->grpc_code,

@@ -87,10 +87,13 @@ class Issuers(unittest.TestCase):
         self.assertIn("alice", who)
 
     def test_the_console_learns_the_user_of_a_token(self):
-        self.show(provider.token(self.keys[0], ALICE))
+        kvctl.must(self.members, "--user", "root:root", "user", "add", "viewer", "--no-password")
+        self.show(provider.token(self.keys[0], dict(ALICE, preferred_username="viewer")))
         with LocalConsole(environment(), "--endpoints", self.members[0].endpoint,
                           "--token-file", self.shown) as console:
-            self.assertEqual(console.call("kvd/diagnosis/report")[1]["user"], "alice")
+            self.assertEqual(console.call("kvd/diagnosis/report")[1]["user"], "viewer")
+            kvctl.must(self.members, "--user", "root:root", "user", "delete", "viewer")
+            self.assertEqual(console.call("kvd/diagnosis/report")[0], 401)
 
     def test_claims_map_to_users(self):
         admin = dict(ALICE, preferred_username="bob", realm_access={"roles": ["x", "kvd-admin"]})

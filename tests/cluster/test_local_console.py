@@ -6,12 +6,15 @@ import json
 import os
 import pathlib
 import re
+import signal
 import socket
+import subprocess
 import unittest
 
 import ports
 import report
 from cluster import ROOT, eventually, is_kvd
+from kvctl import KVCTL
 from relay import RelayedAppCluster
 from rest import b64
 from support.app_cluster import AppCluster
@@ -178,14 +181,24 @@ class OneMember(unittest.TestCase):
             self.assertEqual((done.returncode, done.stdout), (code, ""), done.stderr)
             self.assertIn(text, done.stderr)
 
+    def test_a_signal_ends_the_wait_for_a_silent_member(self):
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        silent.settimeout(30)
+        with subprocess.Popen(
+                [KVCTL, "console", "--endpoints", "127.0.0.1:%d" % silent.getsockname()[1],
+                 "--dial-timeout", "60s", "--command-timeout", "60s"],
+                env=self.cluster.new_user().environment) as process, silent.accept()[0]:
+            process.terminate()
+            self.assertEqual(process.wait(30), -signal.SIGTERM)
+
     def test_the_browser_gets_the_secret_in_a_private_file(self):
         opener = pathlib.Path(self.alice.dir, "xdg-open")
         record = pathlib.Path(self.alice.dir, "xdg-open.seen")
         opener.write_text('#!/bin/sh\n{ echo "$@"; env; } >"$0.new" && mv "$0.new" "$0.seen"\n')
         opener.chmod(0o700)
-        environment = dict(self.alice.environment, XDG_RUNTIME_DIR=self.alice.dir,
+        environment = dict(self.alice.environment, HOME=self.alice.dir,
                            PATH=self.alice.dir + os.pathsep + os.environ["PATH"])
-        for variables in ({"BROWSER": str(opener)}, {"BROWSER": "one:two"}, {"DISPLAY": ":99"}):
+        for variables in ({"BROWSER": str(opener)}, {"DISPLAY": ":99"}):
             with LocalConsole(environment, **variables) as console:
                 eventually("the browser has started", record.exists)
                 seen = record.read_text()
@@ -202,7 +215,8 @@ class OneMember(unittest.TestCase):
 
     def test_it_serves_although_the_browser_fails(self):
         for program in ("false", "/no/browser"):
-            with LocalConsole(self.alice.environment, BROWSER=program) as console:
+            with LocalConsole(self.alice.environment, BROWSER=program,
+                              HOME=self.alice.dir) as console:
                 self.assertTrue(any("cannot open a browser" in line
                                     for line in console.process.stderr))
                 self.assertEqual(console.call("kv/range", KEY)[0], 200)

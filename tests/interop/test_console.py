@@ -590,7 +590,7 @@ class ThroughKvctl(unittest.TestCase):
         page = self.start(1)
         options = re.search(r"\$ kvctl console(.*)", MANUAL.read_text(encoding="utf-8"))[1].split()
         with LocalConsole(self.user.environment, *options, BROWSER="true",
-                          XDG_RUNTIME_DIR=self.user.dir) as console:
+                          HOME=self.user.dir) as console:
             console.call("auth/status")  # it serves once it has started the browser
             page.browser.get(next(pathlib.Path(self.user.dir).glob("*.html")).as_uri())
             page.sees("is leader", "/app/mode", "alice")

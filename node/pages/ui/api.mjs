@@ -8,9 +8,11 @@ const TIMEOUT = "8S";
 const DEADLINE_MS = 10000;
 const HEALTH_TRIES = 3;
 const UNAUTHENTICATED = 16;
+const USER_NOT_FOUND = "etcdserver: user name not found";
 const NO_USER = "etcdserver: user name is empty";
 
 let token = null;
+let leaderless = false; // kvctl console's member had no leader at the last poll
 let onEnded = () => {};
 
 export class Refused extends Error {
@@ -82,6 +84,10 @@ function refused(status, error) {
 }
 
 export async function call(path, request = {}) {
+    // kvctl would retry these reads, and they would occupy all of the browser's connections.
+    if (leaderless && /^(kv|lease|kvd\/history|kvd\/lock)\//.test(path)) {
+        throw new Refused(503, 0, "no leader");
+    }
     const reply = await fetchText("v3/" + path, postOptions(path, JSON.stringify(request)));
     const {text} = reply;
     let answer;
@@ -106,6 +112,7 @@ export async function readHealth(ask = call) {
             ask("cluster/member/list", {linearizable: false}),
         ]);
         if (secret === null || status.header.member_id === report.header.member_id) {
+            leaderless = secret !== null && !status.leader;
             return {status, report, members: list.members || []};
         }
         if (tries === HEALTH_TRIES) {
@@ -119,6 +126,8 @@ export async function readHealth(ask = call) {
 export async function signIn(name, password) {
     token = (await call("auth/authenticate", {name, password})).token;
 }
+
+export const isSignedIn = () => token !== null;
 
 export function signOut() {
     token = null;
@@ -143,7 +152,12 @@ export async function readable(name) {
     if (name === null) {
         return all;
     }
-    const roles = (await call("auth/user/get", {name})).roles || [];
+    const {roles = []} = await call("auth/user/get", {name}).catch((error) => {
+        if (error.message !== USER_NOT_FOUND) {
+            throw error;
+        }
+        return {}; // a certificate can outlive its user
+    });
     if (roles.includes("root")) {
         return all;
     }

@@ -84,7 +84,7 @@ function drawFrame() {
         at("who"),
         app.user === null
             ? []
-            : [plain(app.user), " ", secret === null && h("button", {onclick: leave}, "Sign out")],
+            : [plain(app.user), " ", api.isSignedIn() && h("button", {onclick: leave}, "Sign out")],
     );
     const {verdict, rows} = app;
     fill(
@@ -153,12 +153,16 @@ function draw() {
 // ---- polling ----
 
 async function poll() {
+    const hadNoLeader = app.polled && !app.polled.status.leader;
     app.polled = await api.readHealth();
     setClock(Number(app.polled.report.wall_ms));
     app.rows = membersOf(app.polled, before);
     app.verdict = assess(app.polled, app.rows);
     before = furthestOf(app.polled);
     markUpdated();
+    if (hadNoLeader && app.polled.status.leader) {
+        onEvents(null); // a read of the view may have failed
+    }
     if (secret !== null) {
         app.user = app.polled.report.user ?? app.user;
     }

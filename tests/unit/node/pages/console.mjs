@@ -624,11 +624,29 @@ tests["the secret leaves the URL, survives a reload and travels in a header"] = 
 tests["the health data of two members is never combined"] = () =>
     throughKvctl(async () => {
         const {readHealth} = await from("api");
-        const by = (member) => async (path) => ({header: {member_id: member(path)}});
+        const by = (member) => async (path) => ({leader: "1", header: {member_id: member(path)}});
         let calls = 0;
         const {status, report} = await readHealth(by(() => (calls++ === 0 ? "1" : "2")));
         assert.deepEqual([status.header.member_id, report.header.member_id], ["2", "2"]);
         await assert.rejects(readHealth(by((path) => path)), /switching between members/);
+    });
+
+tests["without a leader, no read of keys occupies a connection to kvctl"] = () =>
+    throughKvctl(async () => {
+        const {call, readHealth} = await from("api");
+        globalThis.fetch = async () => new Response("{}");
+        await readHealth(async () => ({header: {}}));
+        await assert.rejects(call("kvd/history/changes"), /no leader/);
+        assert.deepEqual(await call("auth/status"), {});
+        await readHealth(async () => ({leader: "1", header: {}}));
+        assert.deepEqual(await call("kvd/history/changes"), {});
+    });
+
+tests["a deleted user may read nothing"] = () =>
+    throughKvctl(async () => {
+        const error = {code: 9, message: "etcdserver: user name not found"};
+        globalThis.fetch = async () => new Response(JSON.stringify(error), {status: 400});
+        assert.deepEqual(await (await from("api")).readable("gone"), []);
     });
 
 let failed = 0;
