@@ -32,6 +32,14 @@ void exits_add(struct rollout *r)
     request(r, ROLLOUT_COUNT);
 }
 
+void exits_clear(struct rollout *r)
+{
+    if (r->exits.n > 0) {
+        r->exits = (struct rollout_exits){0};
+        request(r, ROLLOUT_COUNT);
+    }
+}
+
 int64_t exits_expiry_ms(const struct rollout *r)
 {
     if (r->exits.n == 0 || r->trial.phase != PHASE_SETTLED) {
@@ -48,7 +56,6 @@ void exits_expire(struct rollout *r)
     int64_t expiry_ms = exits_expiry_ms(r);
 
     if (expiry_ms != 0 && r->step_ms >= expiry_ms) {
-        r->exits = (struct rollout_exits){0};
-        request(r, ROLLOUT_COUNT);
+        exits_clear(r);
     }
 }

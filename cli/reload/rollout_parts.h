@@ -56,6 +56,7 @@ void program_on_shutdown(struct rollout *r, const struct rollout_event *event);
 /* rollout_exits.c */
 int exits_of_installed(const struct rollout *r);
 void exits_add(struct rollout *r);
+void exits_clear(struct rollout *r);
 int64_t exits_expiry_ms(const struct rollout *r); /* 0: the count stays */
 void exits_expire(struct rollout *r);
 

@@ -56,6 +56,9 @@ void program_on_ended(struct rollout *r, const struct rollout_event *event)
     program_move(r, PROGRAM_DOWN);
     r->program.kill_ms = 0;
     if (r->shutdown.signal != 0) {
+        if (event->code == KILLED_BY(SIGKILL) && !r->program.stale) {
+            exits_add(r); /* systemd stops the service after an out-of-memory kill */
+        }
         request_exit(r, r->rules.each ? KILLED_BY(r->shutdown.signal) : event->code);
         return;
     }
@@ -83,7 +86,9 @@ void program_on_ended(struct rollout *r, const struct rollout_event *event)
         r->good.known = false; /* a job that never stays up has succeeded with `now` */
         request(r, ROLLOUT_SETTLE);
     }
-    if (event->code != 0 && event->code != KILLED_BY(SIGINT)) {
+    if (event->code == 0) {
+        exits_clear(r);
+    } else if (event->code != KILLED_BY(SIGINT)) {
         exits_add(r);
     }
     trial_give_up(r, event);

@@ -597,6 +597,35 @@ Test(model, a_reboot_before_the_recovery_of_a_command_keeps_the_second_attempt)
     end_story();
 }
 
+/* Returns the verdict after the next start. kvctl gets the signal at the same time. */
+static enum host_verdict verdict_after_exit(int code, int signal)
+{
+    end_process(&here()->processes[PROGRAM_PID], 0, code);
+    here()->signal = signal;
+    wake(&here()->signal);
+    pause_ms(BOOT_MS);
+    return status_of_host().verdict;
+}
+
+Test(model, a_successful_exit_clears_the_failures)
+{
+    begin_story(LAYER_RELEASES, LAYER_NONE, false);
+    pause_ms(BOOT_MS);
+    require(verdict_after_exit(1, 0) == VERDICT_RESTARTED, "the failure is not counted");
+    require(verdict_after_exit(0, 0) == VERDICT_APPLIED, "the failure is kept");
+    end_story();
+}
+
+Test(model, an_out_of_memory_kill_counts_although_the_service_is_stopped)
+{
+    begin_story(LAYER_RELEASES, LAYER_NONE, false);
+    pause_ms(BOOT_MS);
+    require(verdict_after_exit(1, SIGTERM) == VERDICT_APPLIED, "a stop is a failure");
+    require(verdict_after_exit(128 + SIGKILL, SIGTERM) == VERDICT_RESTARTED,
+            "the kill is not counted");
+    end_story();
+}
+
 Test(model, a_rollback_waits_for_the_trial_of_the_restored_files)
 {
     int previous;
