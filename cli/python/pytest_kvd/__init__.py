@@ -74,7 +74,7 @@ def _start(directory: pathlib.Path, cleanup: contextlib.ExitStack) -> Member:
 
 
 @pytest.fixture
-def kvd_member(monkeypatch: pytest.MonkeyPatch) -> Iterator[Member]:
+def kvd_member() -> Iterator[Member]:
     """An empty kvd member without TLS or authentication. During the test it is the only stored
     context, so Client.from_context() and kvctl use it, also in subprocesses."""
     # A socket's path must be short, and valid in a URL.
@@ -86,6 +86,7 @@ def kvd_member(monkeypatch: pytest.MonkeyPatch) -> Iterator[Member]:
         contexts.touch(0o600)
         contexts.write_text(json.dumps(
             {"current": "test", "contexts": {"test": {"endpoints": member.endpoint}}}))
+        monkeypatch = cleanup.enter_context(pytest.MonkeyPatch.context())  # a test may undo its own
         for name in list(os.environ):
             if name.startswith(("KVCTL_", "ETCDCTL_")):
                 monkeypatch.delenv(name)

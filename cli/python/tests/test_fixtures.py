@@ -59,6 +59,11 @@ def test_the_environment_redirects_neither_the_member_nor_its_clients(tmp_path):
     assert ended.returncode == 0, ended.stdout
 
 
+def test_undoing_the_patches_of_a_test_keeps_the_context(kvd_member, monkeypatch):
+    monkeypatch.undo()
+    assert kvd_member.endpoint in pathlib.Path(os.environ["KVCTL_CONTEXTS_FILE"]).read_text()
+
+
 def test_a_missing_or_failing_server_is_an_error(tmp_path):
     ended = run_pytest(tmp_path, REPORT, PATH=str(tmp_path))
     assert ended.returncode == 1 and "kvd is not in PATH" in ended.stdout
