@@ -11,7 +11,7 @@ from typing import Any, Callable, Iterator, Literal, Optional, TypeVar
 from . import _fork, _log
 from ._attempt import Attempt
 from ._cluster import CLEANUP_SECONDS, Cluster, outcome
-from ._errors import Error, LeaseLost, LockLost, Rejected
+from ._errors import Error, LeaseLost, LockLost, Rejected, Unavailable
 from ._failure import Code
 from ._links import Lane
 from ._renewer import Renewer, Tenure
@@ -28,17 +28,17 @@ _CALLBACKS: set["asyncio.Future[Any]"] = set()  # the loop has only weak referen
 
 @contextlib.contextmanager
 def after_block(label: str, error: Optional[BaseException]) -> Iterator[None]:
-    """For the release at the end of a with block. Its errors must neither replace the block's own,
-    nor claim that nothing was changed, which invites a retry of the work."""
+    """For the release at the end of a with block. Its errors must not replace the block's own, and
+    Unavailable would invite a retry of the work."""
     try:
         yield
-    except LockLost:
-        if error is None:
-            raise
-    except Error as failure:
+    except Unavailable as failure:
         if error is None:
             _log.warning(f"the work completed, but {label} could not be released, and may stay "
                          f"until it expires: {failure}")
+    except Error:
+        if error is None:
+            raise
 
 
 class _Lost(asyncio.Event):
