@@ -226,7 +226,9 @@ class Lease(Losable):
                 raise error
 
     def _last_call(self) -> Optional[tuple[str, bytes]]:
-        """The method and request that give it up, unless that is done."""
+        """The method and request that give it up, unless that is done. Notifies forked children."""
+        if self.id:
+            self._tenure.validity.end()
         return None if self._revocation and self._revocation.done() else \
             (_LEASE + "LeaseRevoke", encode((1, self.id)))
 

@@ -114,7 +114,7 @@ class Hold(Keys, Losable):
 
     def _why_lost(self) -> str:
         if self._validity.is_over():
-            return self._reason or "the parent process has released or lost it"
+            return self._reason or "the process that acquired it no longer holds it"
         of_lease = self._lease._why_lost()
         return self._reason or of_lease and "its lease ended: " + of_lease
 
@@ -216,6 +216,7 @@ class Hold(Keys, Losable):
         raise NotImplementedError
 
     def _last_call(self) -> Optional[tuple[str, bytes]]:
+        self._validity.end()
         if self._cleanup and self._cleanup.done():
             return None
         return self._removal() if self._in_session else self._lease._last_call()

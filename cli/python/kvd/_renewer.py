@@ -53,19 +53,19 @@ class Tenure:
         self.reason = ""
         self.on_lost = on_lost  # called on the client's loop
         self._renewer = renewer
-        self._validity = Validity()
+        self.validity = Validity()
         self.extend(sent, granted.integer(3))
 
     def extend(self, sent: float, ttl: int) -> None:
         """A lease lasts for its TTL from when the acknowledged request was sent."""
         self.sent, self.ttl = sent, ttl
         self.valid_until = sent + ttl - min(ttl / 5, _MARGIN_MAX)
-        self._validity.extend(self.valid_until)
+        self.validity.extend(self.valid_until)
 
     def why_lost(self) -> str:
         """Any thread may ask. The clock decides, because the process may have been paused."""
-        if self._validity.is_inherited():
-            return "the parent process no longer renews it" if self._validity.is_over() else ""
+        if self.validity.is_inherited():
+            return "the parent process no longer renews it" if self.validity.is_over() else ""
         if now() >= self.valid_until:
             self.expire()
         return self.reason
@@ -76,7 +76,7 @@ class Tenure:
     def end(self, reason: str) -> None:
         """For any thread."""
         if not self.reason:
-            self._validity.end()
+            self.validity.end()
             self.reason = reason
             self._renewer.remove(self)
 

@@ -124,6 +124,17 @@ def test_a_child_sees_each_loss_and_no_other(run, fork):
     """)
 
 
+def test_a_child_sees_releases_while_the_interpreter_exits(run):
+    run("""
+        lock, lease = client.session(600).lock("lock"), client.lease(600)
+        start(lambda: lock.lost.wait() and lease.lost.wait())
+        kvd._client.is_exiting = lambda: True
+        lock.release()
+        lease.revoke()
+        os._exit(0)
+    """)
+
+
 def test_a_child_sees_the_stop_of_a_leader_loop(run):
     run("""
         def work(leader):
