@@ -68,12 +68,15 @@ static void take_terminal(const struct child *child)
     }
 }
 
+static bool needs_terminal(const struct child *child)
+{
+    return child->stopped_by == SIGTTIN || child->stopped_by == SIGTTOU;
+}
+
 /* The program could not go on without the terminal: it gets it, and goes on. */
 static bool wants_terminal(struct child *child)
 {
-    bool wants = child->stopped_by == SIGTTIN || child->stopped_by == SIGTTOU;
-
-    if (wants && child->group && move_terminal(getpgrp(), child->pid)) {
+    if (needs_terminal(child) && child->group && move_terminal(getpgrp(), child->pid)) {
         child_signal_group(child, SIGCONT);
         return true;
     }
@@ -87,11 +90,32 @@ static bool terminal_is_ours_alone(void)
     return isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && isatty(STDERR_FILENO);
 }
 
+/* A terminal never sends SIGSTOP, but a program in its foreground may suspend itself. */
+bool child_stop_is_shared(const struct child *child)
+{
+    int fd = open_terminal();
+    bool by_terminal =
+        fd >= 0 && (child->stopped_by != SIGSTOP || tcgetpgrp(fd) == child->pid);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return by_terminal || child->stop_forwarded;
+}
+
+/* An enclosing kvctl must learn that the program needs the terminal. */
+static int own_stop_signal(const struct child *child)
+{
+    return needs_terminal(child) && getenv("KVD_JOBS") != NULL ? child->stopped_by
+                                                               : SIGSTOP;
+}
+
 void child_stop_with(struct child *child)
 {
-    if (!wants_terminal(child)) {
+    if (child_stop_is_shared(child) && !wants_terminal(child)) {
+        child->stop_forwarded = false;
         take_terminal(child);
-        raise(SIGSTOP);
+        raise(own_stop_signal(child));
         give_terminal(child);
         child_signal_group(child, SIGCONT);
     }
@@ -365,7 +389,7 @@ void child_signal_group(const struct child *child, int number)
     }
 }
 
-void child_pass_on(const struct child *child, int number)
+void child_pass_on(struct child *child, int number)
 {
     if (number == SIGUSR1 || number == SIGUSR2) {
         child_signal(child, number);
@@ -378,6 +402,7 @@ void child_pass_on(const struct child *child, int number)
         number = SIGTERM;
     }
     child_signal_group(child, number);
+    child->stop_forwarded = number == SIGTSTP;
     if (number != SIGTSTP) {
         child_signal_group(child, SIGCONT);
     }

@@ -51,10 +51,11 @@ struct child {
     bool group;
     bool draining; /* see CHILD_DRAINING; check again every JOB_POLL_MS */
     struct job job;
-    int exit_code;  /* of one that ended; 128 + the signal that killed it */
-    int stopped_by; /* the signal of the last CHILD_STOPPED */
-    int go;         /* private: it starts when this is written to */
-    int failed;     /* private: says that the program cannot be run */
+    int exit_code;       /* of one that ended; 128 + the signal that killed it */
+    bool stop_forwarded; /* kvctl has passed on a SIGTSTP, and has not stopped yet */
+    int stopped_by;      /* the signal of the last CHILD_STOPPED */
+    int go;              /* private: it starts when this is written to */
+    int failed;          /* private: says that the program cannot be run */
 };
 
 /* ERR_IO. */
@@ -83,10 +84,14 @@ void child_signal_group(const struct child *child, int number);
 /* What a signal to kvctl means for the program: USR1 and USR2 are for it alone, others
  * for its group, which is resumed if stopped, so that it can act on them. A draining
  * job gets SIGTERM for INT and QUIT, which shells make background processes ignore. */
-void child_pass_on(const struct child *child, int number);
+void child_pass_on(struct child *child, int number);
 
-/* After CHILD_STOPPED: gives it the terminal when it asked for that; else we stop, too,
- * as the shell that started us must see it, and when we go on, it does. */
+/* Whether kvctl stops when the program does. It does only if a process can be expected to
+ * resume it: the shell of its terminal, or the one that sent it SIGTSTP. */
+bool child_stop_is_shared(const struct child *child);
+
+/* After CHILD_STOPPED: gives the program the terminal if it asked for that. Otherwise, if
+ * the stop is shared, stops until SIGCONT, and then resumes the program. */
 void child_stop_with(struct child *child);
 
 #endif

@@ -110,7 +110,8 @@ static struct watchdog_times times_of(const struct holding *h, int64_t left_ms)
 /* Ctrl-Z. What is held ends with its lease, and the guard stops the command before. */
 static void stop_with_child(struct holding *h)
 {
-    if (h->child.stopped_by == SIGTSTP || h->child.stopped_by == SIGSTOP) {
+    if (child_stop_is_shared(&h->child) &&
+        (h->child.stopped_by == SIGTSTP || h->child.stopped_by == SIGSTOP)) {
         fprintf(stderr,
                 "Stopped. Unless the job is resumed, \"%s\" is released and the "
                 "command is terminated within %.1f s.\n",
