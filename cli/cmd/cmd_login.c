@@ -11,6 +11,7 @@
 #include "cli/admin/trust.h"
 #include "cli/command.h"
 #include "cli/context_file.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
 #include "cli/trust/credentials.h"
 #include "cli/trust/endpoint_list.h"
@@ -268,6 +269,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
     } else {
         rc = n_args > 0 ? from_token(&plan, args[0], err) : from_files(set, &plan, err);
     }
+    if (rc == ERR_NETWORK && !is_typed(session, "endpoints") &&
+        (is_typed(session, "cert") || (err->cause & CAUSE_OTHER_CA) == 0)) {
+        err_prefix(err, rc,
+                   "cannot reach the cluster (to use another address, such as a "
+                   "load balancer's, pass --endpoints)");
+    }
     if (rc != 0) {
         return exit_code_of(rc);
     }
@@ -315,12 +322,13 @@ const struct command command_login = {
                "machine. The context becomes the current one if there is none, and its\n"
                "certificate is renewed whenever it is used. After an interruption,\n"
                "repeat the command. --endpoints overrides the addresses in the token.\n\n"
-               "For an application, pass a --dir that its user owns; kvctl context show\n"
-               "prints the file paths, and kvctl cert renew keeps the files valid.\n"
+               "For an application, pass a --dir that its user owns, and use that path\n"
+               "as its context; kvctl cert renew keeps the files valid.\n"
                "A later login with the same user and --name replaces them there.\n\n"
                "Without a token, root on a member gets a new administrator's context,\n"
-               "and that member's previous one stops working. With --cert, --key and\n"
-               "--cacert, the command copies a key that kvctl cert adopt has listed.\n\n"
+               "and that member's previous one stops working. With --cert, --key,\n"
+               "--cacert and --endpoints, the command copies a key that the cluster\n"
+               "lists, as after kvctl cert adopt or a CA rotation that skipped it.\n\n"
                "Examples:\n"
                "  kvctl login token.txt\n"
                "  kvctl login - --dir /etc/app/kvd <token.txt\n",

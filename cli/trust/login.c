@@ -18,6 +18,7 @@
 #include "cli/trust/credentials_contexts.h"
 #include "cli/trust/endpoint_list.h"
 #include "cli/trust/enroll.h"
+#include "cli/trust/locked_dir.h"
 
 #define HOST_BYTES 65
 
@@ -39,10 +40,26 @@ static const char *keep(struct arena *arena, char *text)
     return copy;
 }
 
+/* A service that owns a login directory could link its key to one of root's. */
+static int read_key_file(const char *path, struct buf *out, struct err *err)
+{
+    const char *slash = strrchr(path, '/');
+    char *dir;
+    int rc;
+
+    if (strcmp(slash != NULL ? slash + 1 : path, CREDENTIALS_KEY) != 0) {
+        return small_file_read(path, out, err);
+    }
+    dir = slash != NULL ? mem_printf("%.*s", (int)(slash - path), path) : mem_strdup(".");
+    rc = locked_dir_read(dir, CREDENTIALS_KEY, out, err);
+    free(dir);
+    return rc;
+}
+
 int login_read_key(const char *path, struct cert **out, struct err *err)
 {
     struct buf text = BUF_SECRET(LIMIT_TLS_FILE);
-    int rc = small_file_read(path, &text, err);
+    int rc = read_key_file(path, &text, err);
 
     if (rc == 0 && cert_parse_key(buf_slice(&text), out, err) != 0) {
         rc = err_prefix(err, ERR_INVALID, "%s", path);
