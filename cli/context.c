@@ -143,7 +143,7 @@ static int try_stored(struct session *session, unsigned flags, json_t **out,
         }
         return 0;
     }
-    rc = contexts_open(&contexts, err);
+    rc = contexts_open_for(&contexts, &name, err);
     if (rc == 0 && (name != NULL || (name = contexts_current(&contexts)) != NULL) &&
         (rc = contexts_find(&contexts, name, out, err)) == 0) {
         apply(session, json_incref(*out),

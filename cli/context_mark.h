@@ -10,7 +10,7 @@
 struct context_mark;
 struct settings;
 
-/* Returns NULL if the settings are not from a stored context. */
+/* Returns NULL if the settings are not from a context. */
 struct context_mark *context_mark_new(const struct settings *settings);
 
 /* The remaining functions accept NULL. */

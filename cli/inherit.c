@@ -210,6 +210,9 @@ static const char *absolute(const struct exporting *e, const char *option,
     if (text == NULL || *text == '\0' || argument == NULL || e->directory == NULL) {
         return text;
     }
+    if (strcmp(option, "context") == 0 && login_dir_is_named(text)) {
+        return keep(e, login_dir_absolute(text));
+    }
     if (strcmp(option, "endpoints") == 0) {
         return absolute_endpoints(e, text);
     }
@@ -283,9 +286,10 @@ static void mark_variable(const struct exporting *e, const char *option,
         if (text == NULL) {
             continue;
         }
-        if (strcmp(option, "context") == 0 ? context_same_text(text, e->name)
-                                           : (group == CONTEXT_LOGIN && e->keeps_login) ||
-                                                 is_used(e->session, option, text)) {
+        if (strcmp(option, "context") == 0
+                ? context_same_text(absolute(e, option, text), e->name)
+                : (group == CONTEXT_LOGIN && e->keeps_login) ||
+                      is_used(e->session, option, text)) {
             set(e, prefixes[i], option, text);
         } else {
             CHECK(setenv(name, keep(e, mark_of(option, text)), 1) == 0);

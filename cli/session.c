@@ -21,7 +21,7 @@
 
 const struct option_spec settings_specs[] = {
     {"context", 0, OPTION_TEXT, FIELD(context), "CONTEXT",
-     "use the endpoints, TLS options and user of this context"},
+     "use the endpoints, TLS options and user of this context or login directory"},
     {"endpoints", 0, OPTION_TEXT, FIELD(endpoints), "LIST",
      "server addresses, separated by commas or white space (default: 127.0.0.1:2379)"},
     {"discovery-srv", 'd', OPTION_TEXT, FIELD(discovery_srv), "DOMAIN",

@@ -231,6 +231,7 @@ static int load_key(struct adoption *a, struct cert **out, struct err *err)
         return cert_dir_load(&a->dir, "root", out, err);
     }
     if (a->options->name == NULL && set->context != NULL &&
+        !login_dir_is_named(set->context) &&
         (a->session->from_context & context_option_bit("cert")) != 0) {
         a->plan.name = set->context;
         a->plan.keep_settings = true;

@@ -403,16 +403,17 @@ static enum exit_code run_show(struct session *session, const void *values,
                                const char **args, size_t n_args, struct err *err)
 {
     struct contexts contexts;
+    const char *name = args[0];
     json_t *context;
     int rc;
 
     if (n_args == 0) {
         return show_in_use(session, err);
     }
-    rc = contexts_open(&contexts, err);
-    rc = rc == 0 ? contexts_find(&contexts, args[0], &context, err) : rc;
+    rc = contexts_open_for(&contexts, &name, err);
+    rc = rc == 0 ? contexts_find(&contexts, name, &context, err) : rc;
     if (rc == 0) {
-        show(&session->printer, args[0], context);
+        show(&session->printer, name, context);
     }
     contexts_close(&contexts);
     if (rc == 0 &&

@@ -270,6 +270,28 @@ int contexts_open_at(struct contexts *contexts, char *path, struct err *err)
     return rc;
 }
 
+int contexts_open_for(struct contexts *contexts, const char **name, struct err *err)
+{
+    json_t *context = NULL;
+    char *dir;
+    int rc;
+
+    if (!login_dir_is_named(*name)) {
+        return contexts_open(contexts, err);
+    }
+    dir = login_dir_absolute(*name);
+    *contexts = (struct contexts){.path = mem_printf("%s/" CREDENTIALS_STATE, dir)};
+    rc = login_dir_read(dir, &context, err);
+    if (rc == 0) {
+        contexts->root =
+            json_pack("{s:s, s:{s:o}}", "current", dir, "contexts", dir, context);
+        contexts->all = json_object_get(contexts->root, "contexts");
+        *name = contexts_current(contexts);
+    }
+    free(dir);
+    return rc;
+}
+
 const char *contexts_current(const struct contexts *contexts)
 {
     return json_string_value(json_object_get(contexts->root, "current"));
@@ -290,7 +312,12 @@ int contexts_find(const struct contexts *contexts, const char *name, json_t **ou
     {
         suggest_offer(&near, name, other);
     }
-    if (near.best != NULL) {
+    if (login_dir_is_named(name)) {
+        err_set(err, ERR_NOT_FOUND,
+                "no context \"%s\" is stored; select a login directory with --context "
+                "or KVCTL_CONTEXT",
+                name);
+    } else if (near.best != NULL) {
         err_set(err, ERR_NOT_FOUND, "no context \"%s\"; did you mean \"%s\"?", name,
                 near.best);
     } else {
@@ -308,6 +335,12 @@ void contexts_close(struct contexts *contexts)
     json_decref(contexts->root);
     free(contexts->path);
     *contexts = (struct contexts){0};
+}
+
+char *context_mark_path(const char *path, const char *name)
+{
+    return login_dir_is_named(name) ? mem_printf("%s/" CREDENTIALS_RECOVERY, name)
+                                    : mem_printf("%s-recoveries/%s", path, name);
 }
 
 char *context_parse_mark(struct slice text, const char *domain, struct recovery_mark *out)

@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/slice.h"
+#include "cli/lib/login_dir.h"
 #include "cli/lib/recovery_mark.h"
 
 /* Settings that only make sense together, so they never come from two sources. */
@@ -70,6 +71,11 @@ int contexts_open(struct contexts *contexts, struct err *err);
 /* Likewise for the file at path, which it takes. */
 int contexts_open_at(struct contexts *contexts, char *path, struct err *err);
 
+/* Opens what defines the context *name, which may be NULL. A login directory yields only
+ * its own context, which must not be saved; *name then becomes its absolute path, valid
+ * until the close. */
+int contexts_open_for(struct contexts *contexts, const char **name, struct err *err);
+
 /* Returns the name of the current context, or NULL. */
 const char *contexts_current(const struct contexts *contexts);
 
@@ -82,8 +88,9 @@ int context_check(const char *name, json_t *context, struct err *err);
 
 void contexts_close(struct contexts *contexts);
 
-/* Appended to the file's path: the directory with each context's recovery mark. */
-#define CONTEXT_RECOVERIES "-recoveries"
+/* Returns the file with the recovery mark of a context, to be freed. `path` is that of
+ * the contexts file. */
+char *context_mark_path(const char *path, const char *name);
 
 /* Parses such a mark. Returns the endpoints that showed it, to be freed; or NULL if the
  * text is damaged or is for another SRV domain. `domain` is "" without one. */

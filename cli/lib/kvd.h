@@ -188,8 +188,8 @@ struct kvd_options {
 KVD_API int kvd_open(const struct kvd_options *options, struct kvd_client **out,
                      struct kvd_error *err);
 
-/* Like kvd_open, with the endpoints, TLS files and user of a context that kvctl login has
- * created. context NULL: the one that kvctl would use. The client follows later changes
+/* Like kvd_open, with the endpoints, TLS files and user of a context from kvctl login: a
+ * name, a --dir path with a slash, or NULL for kvctl's choice. The client follows changes
  * of the context, and never writes it. options may set only the timeouts, the trace and
  * the password. KVD_NOT_FOUND: there is no such context; KVD_INVALID: it is unusable. */
 KVD_API int kvd_connect(const char *context, const struct kvd_options *options,

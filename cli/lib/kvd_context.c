@@ -1,7 +1,7 @@
 /* kvd_connect: a client with the settings of one of kvctl's contexts.
  *
  * The context is selected once. Its fields are read again before each search for a member
- * if the contexts file has changed; tls.h does the same for the files that they name.
+ * if the file with them has changed; tls.h does the same for the files that they name.
  * While a changed context cannot be used, the previous settings apply. */
 #include <stdlib.h>
 #include <string.h>
@@ -80,9 +80,8 @@ static int check_address(const char *option, struct err *err)
     return rc;
 }
 
-/* As kvctl does; see `kvctl help contexts`. */
-static int select_name(const struct contexts *contexts, const char **name,
-                       struct err *err)
+/* As kvctl does; see `kvctl help contexts`. NULL selects the current context. */
+static int select_name(const char **name, struct err *err)
 {
     int rc = nested_setting("context", name, err);
 
@@ -106,8 +105,32 @@ static int select_name(const struct contexts *contexts, const char **name,
                        "the current context does not apply without HOME; set "
                        "KVCTL_CONTEXT or KVCTL_CONTEXTS_FILE");
     }
-    *name = contexts_current(contexts);
-    return *name != NULL ? 0 : err_set(err, ERR_NOT_FOUND, "no current context");
+    return 0;
+}
+
+/* Close the contexts after a failure too. */
+static int find_context(struct contexts *contexts, const char **name, json_t **out,
+                        struct kvd_error *err)
+{
+    struct err why = {0}, unusable = {0};
+    int rc = *name == NULL || **name == '\0' ? select_name(name, &why) : 0;
+
+    if (contexts_open_for(contexts, name, &unusable) != 0) {
+        return login_dir_is_named(*name)
+                   ? kvd_fail(err, unusable.code, "%s", unusable.text)
+                   : kvd_fail(err, KVD_INVALID,
+                              "%s; correct the file, or remove it and run kvctl login",
+                              unusable.text);
+    }
+    if (rc == 0 && *name == NULL && (*name = contexts_current(contexts)) == NULL) {
+        rc = err_set(&why, ERR_NOT_FOUND, "no current context");
+    }
+    if (rc != 0 || contexts_find(contexts, *name, out, &why) != 0) {
+        return kvd_fail(err, why.code, "%s; kvctl login creates a context in %s",
+                        why.text,
+                        contexts->path != NULL ? contexts->path : "KVCTL_CONTEXTS_FILE");
+    }
+    return 0;
 }
 
 /* ---- its settings ---- */
@@ -210,14 +233,18 @@ static void refresh(struct io_source *source, struct io *io)
     struct context_source *followed = container_of(source, struct context_source, source);
     struct file_mark mark = file_mark_at(followed->path);
     struct contexts contexts;
+    const char *name = followed->name;
     struct err err = {0};
     json_t *context;
+    int rc;
 
     if (file_mark_same(&mark, &followed->mark)) {
         return;
     }
-    if (contexts_open_at(&contexts, mem_strdup(followed->path), &err) == 0 &&
-        contexts_find(&contexts, followed->name, &context, &err) == 0 &&
+    rc = login_dir_is_named(name)
+             ? contexts_open_for(&contexts, &name, &err)
+             : contexts_open_at(&contexts, mem_strdup(followed->path), &err);
+    if (rc == 0 && contexts_find(&contexts, name, &context, &err) == 0 &&
         apply(followed, context, io, &err) == 0) {
         followed->mark = mark;
     } else {
@@ -266,7 +293,7 @@ static void restrict_to_recovery(struct kvd_client *client, const char *path,
                                  const char *name, const json_t *context)
 {
     const char *domain = context_stored(context, "discovery-srv");
-    char *file = mem_printf("%s" CONTEXT_RECOVERIES "/%s", path, name);
+    char *file = context_mark_path(path, name);
     char *remedy = mem_printf("delete %s and restart the program", file);
     struct buf text = BUF_INIT(MIB);
     struct recovery_mark mark;
@@ -344,8 +371,7 @@ int kvd_connect(const char *context, const struct kvd_options *options,
     const char *name = context;
     struct contexts contexts;
     struct kvd_error failure;
-    struct err why = {0};
-    json_t *fields;
+    json_t *fields = NULL;
     int rc;
 
     if (sets_connection(&own)) {
@@ -354,19 +380,12 @@ int kvd_connect(const char *context, const struct kvd_options *options,
                         "leave them out of the options, or call kvd_open");
     }
     own.password = own.password != NULL ? own.password : exported("password");
-    if (contexts_open(&contexts, &why) != 0) {
-        rc = kvd_fail(err, KVD_INVALID,
-                      "%s; correct the file, or remove it and run kvctl login", why.text);
-    } else if (((name == NULL || *name == '\0') &&
-                select_name(&contexts, &name, &why) != 0) ||
-               contexts_find(&contexts, name, &fields, &why) != 0) {
-        rc = kvd_fail(err, why.code, "%s; kvctl login creates a context in %s", why.text,
-                      contexts.path != NULL ? contexts.path : "KVCTL_CONTEXTS_FILE");
-    } else if ((rc = open_context(fields, own, out, &failure)) != 0) {
+    rc = find_context(&contexts, &name, &fields, err);
+    if (rc == 0 && (rc = open_context(fields, own, out, &failure)) != 0) {
         kvd_fail(err, rc,
                  "context \"%s\": %s; correct the context, or run kvctl login again",
                  name, failure.text);
-    } else {
+    } else if (rc == 0) {
         restrict_to_recovery(*out, contexts.path, name, fields);
         follow(*out, contexts.path, name, own.password);
     }

@@ -35,6 +35,7 @@ struct auto_renew {
     char *endpoints;
     int64_t timeout_ms;
     int64_t interval_ms;
+    bool may_be_read_only; /* as a mounted login directory, which its host renews */
     bool warned;
     bool checked; /* by the thread */
     struct client *client;
@@ -57,6 +58,9 @@ static void renew(struct auto_renew *r, enum enroll_retry retry, int64_t timeout
     struct err err;
     int rc;
 
+    if (r->may_be_read_only && credentials_check_writable(r->dir, false, NULL) != 0) {
+        return;
+    }
     if (r->client != NULL) {
         client_endpoint(r->client, endpoints);
     }
@@ -291,6 +295,7 @@ void auto_renew_open(struct session *session)
     OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
     r = session->renewal = mem_zero(sizeof(*r));
     r->dir = dir;
+    r->may_be_read_only = login_dir_is_named(set->context);
     r->endpoints = mem_strdup(set->discovery_srv == NULL ? set->endpoints : "");
     r->timeout_ms = set->command_timeout_ms;
     pthread_mutex_init(&r->lock, NULL);

@@ -1,8 +1,9 @@
 /* Each context has its own file beside the contexts file, which older versions of kvctl
- * could not read with more fields. The file lists the endpoints at which the recovered
- * cluster has answered. A command that uses none of them has chosen another cluster on
- * purpose, and is not restricted. Only the context's own endpoints can change the file,
- * so a test copy that is named with --endpoints never does. */
+ * could not read with more fields; a login directory contains its own. The file lists the
+ * endpoints at which the recovered cluster has answered. A command that uses none of them
+ * has chosen another cluster on purpose, and is not restricted. Only the context's own
+ * endpoints can change the file, so a test copy that is named with --endpoints never
+ * does. */
 #include "cli/context_mark.h"
 
 #include <libgen.h>
@@ -32,9 +33,9 @@ struct context_mark {
     char *remedy;
     char *endpoints; /* the context's own */
     char *domain;    /* the context's SRV domain if the command uses it, or "" */
+    char *login_dir; /* that has the certificate; NULL unless it is managed */
     bool restricts;
     bool may_write;
-    bool is_managed;
     struct recovery_mark value;
     char seen_at[TOKEN_ENDPOINTS_MAX];
 };
@@ -96,7 +97,7 @@ void context_mark_forget(const char *context)
     char *contexts = contexts_path();
 
     if (contexts != NULL) {
-        char *path = mem_printf("%s" CONTEXT_RECOVERIES "/%s", contexts, context);
+        char *path = context_mark_path(contexts, context);
 
         unlink(path);
         free(path);
@@ -111,42 +112,47 @@ static struct context_mark *mark_new(const char *path, const json_t *context,
 {
     struct context_mark *mark = mem_zero(sizeof(*mark));
     const char *endpoints = context_stored(context, "endpoints");
-    char *credentials = credentials_dir_of(settings->cert);
+    char *file = context_mark_path(path, settings->context);
+    const char *slash = strrchr(file, '/');
     bool discovers = settings->discovery_srv != NULL;
 
-    mark->dir = mem_printf("%s" CONTEXT_RECOVERIES, path);
-    mark->name = mem_strdup(settings->context);
-    mark->remedy = mem_printf("delete %s/%s and run kvctl again", mark->dir, mark->name);
+    mark->dir = mem_printf("%.*s", (int)(slash - file), file);
+    mark->name = mem_strdup(slash + 1);
+    mark->remedy = mem_printf("delete %s and run kvctl again", file);
     mark->endpoints = mem_strdup(endpoints != NULL ? endpoints : "");
     mark->domain = mem_strdup(discovers && context_has_address(context, settings)
                                   ? settings->discovery_srv
                                   : "");
-    mark->may_write = is_own(path) && is_writable(path); /* not under sudo */
-    mark->is_managed = credentials != NULL;
-    free(credentials);
+    /* Under sudo, only a login directory gives new files to its owner. */
+    mark->may_write =
+        (is_own(path) || login_dir_is_named(settings->context)) && is_writable(path);
+    mark->login_dir = credentials_dir_of(settings->cert);
     load(mark);
     if (mark->value.rank != 0 && mark->domain[0] == '\0' &&
         !endpoint_list_overlaps(mark->endpoints, mark->seen_at)) {
-        context_mark_forget(mark->name); /* the user has changed the context */
+        unlink(file); /* the user has changed the context */
         mark->value = (struct recovery_mark){0};
         mark->seen_at[0] = '\0';
     }
     mark->restricts = discovers
                           ? mark->domain[0] != '\0'
                           : endpoint_list_overlaps(settings->endpoints, mark->seen_at);
+    free(file);
     return mark;
 }
 
 struct context_mark *context_mark_new(const struct settings *settings)
 {
+    const char *name = settings->context;
     struct context_mark *mark = NULL;
     struct contexts contexts;
 
-    if (settings->context == NULL) {
+    if (name == NULL) {
         return NULL;
     }
-    if (contexts_open(&contexts, &(struct err){0}) == 0 && contexts.path != NULL) {
-        const json_t *context = json_object_get(contexts.all, settings->context);
+    if (contexts_open_for(&contexts, &name, &(struct err){0}) == 0 &&
+        contexts.path != NULL) {
+        const json_t *context = json_object_get(contexts.all, name);
 
         mark = context != NULL ? mark_new(contexts.path, context, settings) : NULL;
     }
@@ -162,6 +168,7 @@ void context_mark_free(struct context_mark *mark)
         free(mark->remedy);
         free(mark->endpoints);
         free(mark->domain);
+        free(mark->login_dir);
         free(mark);
     }
 }
@@ -201,7 +208,7 @@ static bool is_recovery(const struct sighting *seen)
 
 static bool is_new_id(const struct context_mark *mark, uint64_t cluster_id)
 {
-    return !mark->is_managed && mark->value.rank == 0 && cluster_id != 0 &&
+    return mark->login_dir == NULL && mark->value.rank == 0 && cluster_id != 0 &&
            cluster_id != mark->value.cluster_id;
 }
 
@@ -227,6 +234,26 @@ static void store(struct context_mark *mark, const struct sighting *seen,
         }
     }
     locked_dir_close(&locked);
+}
+
+/* A service that uses the context's --dir by its path cannot read this user's marks. */
+static void store_in_login_dir(const struct context_mark *mark,
+                               const struct sighting *seen, const char *endpoint)
+{
+    struct settings settings = settings_defaults;
+    char *standard = credentials_dir(mark->name);
+    struct context_mark *shared = NULL;
+
+    settings.context = mark->login_dir;
+    if (login_dir_is_named(mark->login_dir) && strcmp(mark->login_dir, mark->dir) != 0 &&
+        !context_same_text(mark->login_dir, standard)) {
+        shared = context_mark_new(&settings);
+    }
+    if (shared != NULL && is_context_endpoint(shared, endpoint)) {
+        store(shared, seen, endpoint);
+    }
+    context_mark_free(shared);
+    free(standard);
 }
 
 static bool is_stored(const struct context_mark *mark, int64_t rank, const char *endpoint)
@@ -273,6 +300,7 @@ void context_mark_update(struct context_mark *mark, struct client *client,
         if (is_context_endpoint(mark, endpoint) &&
             (is_recovery(&seen) ? !is_stored(mark, seen.rank, endpoint)
                                 : is_new_id(mark, seen.cluster_id))) {
+            store_in_login_dir(mark, &seen, endpoint);
             store(mark, &seen, endpoint);
         }
     }

@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/small_file.h"
+#include "cli/lib/context_store.h"
 #include "cli/trust/credentials_contexts.h"
 #include "cli/trust/endpoint_list.h"
 #include "cli/trust/locked_dir.h"
@@ -450,6 +451,21 @@ void credentials_login_discard(const char *dir, const char *tag)
     free(name);
 }
 
+/* A login may deliberately return to a cluster that a recovery has replaced. */
+static void forget_other_recovery(const struct locked_dir *dir, uint64_t cluster_id)
+{
+    struct recovery_mark mark = {0};
+    struct buf text;
+
+    if (read_file(dir->path, CREDENTIALS_RECOVERY, &text, NULL) == 0) {
+        free(context_parse_mark(buf_slice(&text), "", &mark));
+    }
+    if (mark.cluster_id != cluster_id) {
+        unlinkat(dir->fd, CREDENTIALS_RECOVERY, 0);
+    }
+    buf_close(&text);
+}
+
 int credentials_login(const char *dir, const char *tag, const struct cert *key,
                       const Kvd__V1__EnrollResponse *response, const char *endpoints,
                       struct err *err)
@@ -469,6 +485,9 @@ int credentials_login(const char *dir, const char *tag, const struct cert *key,
     }
     if (rc == 0) {
         rc = write_key(&locked, CREDENTIALS_KEY, key, err);
+    }
+    if (rc == 0) {
+        forget_other_recovery(&locked, fresh.state.cluster_id);
     }
     if (rc == 0 && tag != NULL) {
         credentials_login_discard(dir, tag);

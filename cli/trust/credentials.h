@@ -6,15 +6,12 @@
 #include <stdbool.h>
 
 #include "base/err.h"
+#include "cli/lib/login_dir.h"
 #include "cli/trust/token.h"
 #include "node/pki/cert.h"
 #include "trust.pb-c.h"
 
-#define CREDENTIALS_KEY   "client.key"
-#define CREDENTIALS_CERT  "client.crt"
-#define CREDENTIALS_CA    "ca.crt"
-#define CREDENTIALS_STATE "renewal.json" /* marks a directory that kvctl renews */
-#define CREDENTIALS_OWNER "member"       /* names an administrator's trust directory */
+#define CREDENTIALS_OWNER "member" /* names an administrator's trust directory */
 
 /* The default directory for a context, beside the contexts file. The caller frees it.
  * NULL if there is no home directory. */

@@ -60,23 +60,10 @@ char *credentials_dir_of(const char *cert_file)
     return dir;
 }
 
-/* Symbolic links stay, as in kvctl context set. */
-static char *absolute(const char *dir)
-{
-    char *cwd = dir[0] != '/' ? getcwd(NULL, 0) : NULL;
-    char *path = cwd != NULL ? mem_printf("%s/%s", cwd, dir) : mem_strdup(dir);
-
-    for (size_t len = strlen(path); len > 1 && path[len - 1] == '/'; len--) {
-        path[len - 1] = '\0';
-    }
-    free(cwd);
-    return path;
-}
-
 bool credentials_context_uses(const json_t *context, const char *dir)
 {
     char *theirs = parent_of(context_stored(context, "cert"));
-    char *ours = absolute(dir);
+    char *ours = login_dir_absolute(dir);
     struct stat a, b;
     bool same = theirs != NULL && (strcmp(theirs, ours) == 0 ||
                                    (stat(theirs, &a) == 0 && stat(ours, &b) == 0 &&
@@ -85,17 +72,6 @@ bool credentials_context_uses(const json_t *context, const char *dir)
     free(theirs);
     free(ours);
     return same;
-}
-
-static json_t *new_context(const char *dir, const char *endpoints)
-{
-    char *path = absolute(dir);
-    json_t *context = json_pack("{s:s, s:s++, s:s++, s:s++}", "endpoints", endpoints,
-                                "cacert", path, "/", CREDENTIALS_CA, "cert", path, "/",
-                                CREDENTIALS_CERT, "key", path, "/", CREDENTIALS_KEY);
-
-    free(path);
-    return context;
 }
 
 static int check(const struct contexts *contexts, const char *name, const char *dir,
@@ -119,7 +95,7 @@ static int check(const struct contexts *contexts, const char *name, const char *
 
 int credentials_check_context(const char *context, const char *dir, struct err *err)
 {
-    json_t *added = new_context(dir, "localhost");
+    json_t *added = login_dir_context(dir, "localhost");
     struct contexts contexts;
     int rc = contexts_open_locked(&contexts, true, err);
 
@@ -136,7 +112,7 @@ enum existing { EXISTING_REFUSE, EXISTING_REPLACE, EXISTING_MOVE };
 static int add(const char *name, const char *dir, const char *endpoints,
                enum existing existing, struct err *err)
 {
-    json_t *context = new_context(dir, endpoints);
+    json_t *context = login_dir_context(dir, endpoints);
     struct contexts contexts;
     int rc = contexts_open_locked(&contexts, true, err);
     json_t *old = rc == 0 ? json_object_get(contexts.all, name) : NULL;
@@ -214,7 +190,10 @@ static void move_directory(const char *dir, const char *former, const char *endp
 
     credentials_close(&stored);
     if (follows && credentials_set_endpoints(dir, endpoints, &why) == 0) {
-        fprintf(stderr, "Renewals of the files in %s use these endpoints too.\n", dir);
+        fprintf(stderr,
+                "Renewals of the files in %s use these endpoints too. So do programs "
+                "whose context is that directory.\n",
+                dir);
     } else if (follows) {
         fprintf(stderr, "warning: renewals may still use the former endpoints: %s\n",
                 why.text);

@@ -85,11 +85,13 @@ static void renew_one(struct session *session, const char *dir, const char *endp
 
 static int renew_contexts(struct session *session, struct tally *tally, struct err *err)
 {
-    const char *only = is_typed(session, "context") ? session->settings.context : NULL;
+    const char *selected = session->settings.context;
+    const char *only =
+        is_typed(session, "context") || login_dir_is_named(selected) ? selected : NULL;
     struct contexts contexts;
     const char *name;
     json_t *context;
-    int rc = contexts_open(&contexts, err);
+    int rc = contexts_open_for(&contexts, &only, err);
 
     if (rc == 0 && only != NULL) {
         rc = contexts_find(&contexts, only, &context, err);

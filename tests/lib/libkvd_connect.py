@@ -5,6 +5,7 @@ A test class inherits from Contexts, and sets `command` to the driver (drivers.p
 
 import json
 import os
+import pathlib
 import shutil
 
 import support  # noqa: F401
@@ -77,6 +78,22 @@ class Contexts:
                     (dict(overridden, KVCTL_NESTED_CLUSTER="exported"), exported)):
                 with self.assertRaisesRegex(Failed, pattern):
                     self.connect(**variables)("put", "/app/key")
+
+    def test_it_follows_a_login_directory_without_the_contexts_file(self):
+        login = os.path.join(self.app.dir, "mounted")
+        pathlib.Path(self.path).write_bytes(b"{")
+        with self.assertRaisesRegex(Failed, "mounted is not a login directory"):
+            self.connect(login)("put", "/app/key")
+        shutil.copytree(os.path.dirname(self.good["cert"]), login)
+        self.connect(KVCTL_CONTEXT=os.path.relpath(login), KVCTL_CONTEXTS_FILE="")("put", "/app/a")
+        state = pathlib.Path(login, "renewal.json")
+        original = state.read_bytes()
+        state.write_text(json.dumps({"endpoints": DEAD}), encoding="utf-8-sig")
+        driver = self.connect(login + "/")
+        with self.assertRaisesRegex(Failed, "127.0.0.1:1: connect"):
+            driver("put", "/app/key")
+        state.write_bytes(original)
+        driver("put", "/app/key")
 
     def test_an_unusable_context_names_the_remedy(self):
         for fields, pattern in (({"cert": "/no/such/file"}, "/no/such/file.*kvctl login"),
