@@ -21,26 +21,17 @@ import (
 const anyTarget = "passthrough:///kvd"
 
 // Connect returns a client with the endpoints, TLS files and user of a context that "kvctl login" or
-// "kvctl context set" has stored. An empty name selects the context that kvctl would use now. The
-// context and its files are read again for each connection; while they cannot be used, their
-// previous content applies. Connect itself does not wait for the cluster.
+// "kvctl context set" has stored. A name with a slash is a directory from "kvctl login --dir", and an
+// empty name selects the context that kvctl would use now. The context and its files are read again
+// for each connection; while they cannot be used, their previous content applies. Connect itself does
+// not wait for the cluster.
 func Connect(name string) (*Client, error) {
-	const remedy = "to create a context, run kvctl login"
-	path, named, err := contextsPath()
-	if err == nil && name == "" {
-		name, err = defaultContext(path, named)
-	}
+	s, err := openContext(name)
 	if err != nil {
-		return nil, fmt.Errorf("kvd: %w; %s", err, remedy)
+		return nil, err
 	}
-	s := &contextSource{path: path, name: name}
-	first, err := s.read(&contextSettings{})
-	if err != nil {
-		return nil, fmt.Errorf("kvd: context %q: %w; %s", name, err, remedy)
-	}
-	s.current.Store(first)
 	c := newClient(context.Background(), s)
-	c.members.recovery = readRecovery(path, name, first.urls)
+	c.members.recovery = readRecovery(s.recoveryFile, s.current.Load().urls)
 	// clientv3 3.6 needs a real ClientConn. This one never connects, because its interceptors do the work.
 	conn, err := grpc.NewClient(anyTarget, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithUnaryInterceptor(c.invokePlain), grpc.WithStreamInterceptor(c.openPlain))
@@ -62,18 +53,32 @@ type contextSettings struct {
 }
 
 type contextSource struct {
-	path, name string
-	current    atomic.Pointer[contextSettings]
-	token      atomic.Pointer[authToken]
+	contextLocation
+	current atomic.Pointer[contextSettings]
+	token   atomic.Pointer[authToken]
 
 	reloading sync.Mutex
 	trouble   string // the last error that was logged
 }
 
+func openContext(name string) (*contextSource, error) {
+	location, err := locateContext(name)
+	if err != nil {
+		return nil, fmt.Errorf("kvd: %w%s", err, loginRemedy)
+	}
+	s := &contextSource{contextLocation: location}
+	first, err := s.read(&contextSettings{})
+	if err != nil {
+		return nil, fmt.Errorf("kvd: context %q: %w%s", s.name, err, s.remedy)
+	}
+	s.current.Store(first)
+	return s, nil
+}
+
 // read keeps the previous tlsFiles for the same paths, and with them their last usable content.
 func (s *contextSource) read(previous *contextSettings) (next *contextSettings, err error) {
 	next = &contextSettings{files: previous.files}
-	if next.storedContext, err = readContext(s.path, s.name); err != nil {
+	if next.storedContext, err = s.load(); err != nil {
 		return nil, err
 	}
 	if next.urls, err = parseEndpoints(next.Endpoints, next.wantsTLS()); err != nil {

@@ -58,12 +58,12 @@ func TestConnectInsideKvctlNeverGuessesTheCluster(t *testing.T) {
 		"KVCTL_NESTED_CLUSTER=exported" + overridden:                             "other",
 	} {
 		t.Run(variables, func(t *testing.T) {
-			path := newContextsFile(t)
+			newContextsFile(t)
 			for entry := range strings.FieldsSeq("KVCTL_INHERITED_ENDPOINTS=x KVCTL_INHERITED_CONTEXT=app " + variables) {
 				name, value, _ := strings.Cut(entry, "=")
 				t.Setenv(name, value)
 			}
-			if name, err := defaultContext(path, true); name != want || (err == nil) == (want == "") {
+			if name, err := defaultContext(); name != want || (err == nil) == (want == "") {
 				t.Fatal(name, err)
 			}
 		})

@@ -17,6 +17,11 @@ import (
 	"strings"
 )
 
+const (
+	loginRemedy = "; to create a context, run kvctl login"
+	nameRemedy  = "; pass a context's name, or set KVCTL_CONTEXT"
+)
+
 // storedContext has the fields of cli/context_file.c.
 type storedContext struct {
 	Endpoints         string `json:"endpoints"`
@@ -93,10 +98,9 @@ func nestedSetting(option string) (string, error) {
 		"or set KVCTL_NESTED_CLUSTER to enclosing or exported", variable)
 }
 
-// defaultContext returns the name of the context that kvctl would use. Where kvctl would use other
-// endpoints, the current context could be another cluster.
-func defaultContext(path string, named bool) (string, error) {
-	const remedy = "; pass a context's name, or set KVCTL_CONTEXT"
+// defaultContext returns the name of the context that kvctl would use, or "" for the current one.
+// Where kvctl would use other endpoints, the current context could be another cluster.
+func defaultContext() (string, error) {
 	if name, err := nestedSetting("CONTEXT"); name != "" || err != nil {
 		return name, err
 	}
@@ -104,22 +108,52 @@ func defaultContext(path string, named bool) (string, error) {
 		if value, err := nestedSetting(option); err != nil {
 			return "", err
 		} else if value != "" && value != os.Getenv("KVCTL_INHERITED_"+option) {
-			return "", errors.New("the current context does not apply while a variable such as KVCTL_ENDPOINTS is set" + remedy)
+			return "", errors.New("the current context does not apply while a variable such as KVCTL_ENDPOINTS is set" + nameRemedy)
 		}
 	}
 	switch {
 	case os.Getenv("KVCTL_INHERITED_CONTEXT") != "":
 		return os.Getenv("KVCTL_INHERITED_CONTEXT"), nil
 	case os.Getenv("KVCTL_INHERITED_ENDPOINTS") != "" || os.Getenv("KVCTL_INHERITED_DISCOVERY_SRV") != "":
-		return "", errors.New("the enclosing kvctl uses no context" + remedy)
-	case !named:
-		return "", errors.New("the current context does not apply without HOME" + remedy)
+		return "", errors.New("the enclosing kvctl uses no context" + nameRemedy)
+	}
+	return "", nil
+}
+
+func currentContext(path string, named bool) (string, error) {
+	if !named {
+		return "", errors.New("the current context does not apply without HOME" + nameRemedy)
 	}
 	file, err := readContexts(path)
 	if err == nil && file.Current == "" {
 		err = fmt.Errorf("%s has no current context", path)
 	}
 	return file.Current, err
+}
+
+// contextLocation is an entry of the contexts file, or a login directory.
+type contextLocation struct {
+	name         string
+	load         func() (storedContext, error)
+	recoveryFile string
+	remedy       string // appended to an error
+}
+
+func locateContext(name string) (location contextLocation, err error) {
+	if name == "" {
+		if name, err = defaultContext(); err != nil {
+			return location, err
+		}
+	}
+	if strings.Contains(name, "/") {
+		return locateLoginDir(name)
+	}
+	path, named, err := contextsPath()
+	if err == nil && name == "" {
+		name, err = currentContext(path, named)
+	}
+	return contextLocation{name: name, recoveryFile: filepath.Join(path+"-recoveries", name), remedy: loginRemedy,
+		load: func() (storedContext, error) { return readContext(path, name) }}, err
 }
 
 func readContext(path, name string) (stored storedContext, err error) {
@@ -175,12 +209,12 @@ func (s storedContext) password() (string, error) {
 
 // readRecovery returns the recovery that kvctl has followed with a context (cli/trust/context_mark.c).
 // It does not apply if the context has since been given other endpoints. A damaged file is no record.
-func readRecovery(path, name string, configured []string) recovery {
+func readRecovery(file string, configured []string) recovery {
 	var mark struct {
 		Origin, Cluster, Rank, Revision int64
 		Endpoints                       string
 	}
-	text, err := os.ReadFile(filepath.Join(path+"-recoveries", name))
+	text, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(text, &mark) != nil {
 		return recovery{}
 	}

@@ -55,7 +55,7 @@ func openTLSFiles(caFile, certFile, keyFile string) (*tlsFiles, error) {
 	f := &tlsFiles{TransportCredentials: credentials.NewTLS(nil),
 		caFile: caFile, certFile: certFile, keyFile: cmp.Or(keyFile, certFile)}
 	for _, path := range []*string{&f.caFile, &f.certFile, &f.keyFile} {
-		if *path == "" {
+		if *path == "" || filepath.IsAbs(*path) {
 			continue
 		}
 		absolute, err := filepath.Abs(*path)
