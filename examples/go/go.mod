@@ -2,7 +2,12 @@ module example.org/kvd
 
 go 1.26
 
-require go.etcd.io/etcd/client/v3 v3.6.15
+require (
+	go.etcd.io/etcd/client/v3 v3.6.15
+	kvd.invalid/kvd.git/cli/go v0.0.0 // only for the tests
+)
+
+replace kvd.invalid/kvd.git/cli/go => ../../cli/go
 
 require (
 	github.com/coreos/go-semver v0.3.1 // indirect

@@ -34,7 +34,7 @@ class Newest(packages.Behavior, unittest.TestCase):
     command = [DRIVER]
 
     def test_go_vet_and_the_unit_tests_pass(self) -> None:
-        go("vet", "./kvd")
+        go("vet", "./...")
         go("test", "-vet=off", "-ldflags=-s -w", "./kvd")
 
 

@@ -2,7 +2,9 @@
 """The Go package: what it shares with the Python package, and its unit tests."""
 
 import os
+import shutil
 import subprocess
+import tempfile
 import unittest
 
 import drivers
@@ -30,10 +32,14 @@ class Go(packages.Behavior, unittest.TestCase):
 
 
 class GoUnits(unittest.TestCase):
-    def test_the_unit_tests_pass(self):
-        ended = subprocess.run(["go", "test", "-vet=off", "-ldflags=-s -w", "./kvd"], text=True,
-                               cwd=os.path.join(ROOT, "cli", "go"), capture_output=True)
-        self.assertRegex(ended.stdout, r"^ok ", ended.stderr)
+    def test_the_unit_tests_pass_outside_the_checkout(self):
+        with tempfile.TemporaryDirectory() as folder:
+            module = shutil.copytree(os.path.join(ROOT, "cli", "go"), folder + "/go")
+            ended = subprocess.run(
+                ["go", "test", "-vet=off", "-ldflags=-s -w", "./..."], cwd=module, text=True,
+                env=dict(os.environ, PATH="%s/build:%s" % (ROOT, os.environ["PATH"])),
+                capture_output=True)
+        self.assertEqual(ended.returncode, 0, ended.stdout + ended.stderr)
 
 
 class GoLostReplies(packages.LostReplies, unittest.TestCase):

@@ -26,16 +26,26 @@ MAIN = """package main
 import (
     "context"
     "log"
+    "os"
+    "testing"
     "time"
 
     clientv3 "go.etcd.io/etcd/client/v3"
     "google.golang.org/grpc"
     "kvd.invalid/kvd.git/cli/go/kvd"
+    "kvd.invalid/kvd.git/cli/go/kvdtest"
 )
 
 %s
 func main() {
-    client, err := kvd.Connect("")
+    client, err := kvd.Connect(os.Args[1])
+    var etcd *clientv3.Client
+    if err == nil {
+        etcd, err = connectEtcd(os.Args[1])
+    }
+    if err == nil {
+        _, err = etcd.Put(context.Background(), "/app/etcd", "1")
+    }
     if err == nil {
         err = deploy(context.Background(), client)
     }
@@ -48,6 +58,7 @@ func main() {
     if err != nil {
         panic(err)
     }
+    testing.Main(nil, []testing.InternalTest{{Name: "TestDeploy", F: TestDeploy}}, nil, nil)
 }
 """
 
@@ -75,7 +86,8 @@ def build(folder: str) -> None:
         for words in (["mod", "init", "app"], ["get", "kvd.invalid/kvd.git/cli/go/kvd"]):
             subprocess.run(["go", *words], cwd=module, env=environment, check=True)
     functions = "".join(text for heading in ("Connect", "Locks and sessions", "Watches",
-                                             "Scheduled jobs") for text in examples(heading))
+                                             "Scheduled jobs", "Test an application")
+                        for text in examples(heading))
     for name, text in dict(PROGRAMS, locks=MAIN % functions).items():
         source = pathlib.Path(folder, name + ".go")
         source.write_text(text, encoding="utf-8")
@@ -98,7 +110,7 @@ class Manual(unittest.TestCase):
         program = os.path.join(self.folder, name)
         with open(program + ".log", "wb") as log:
             process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", program, argument],
-                                       stderr=log, env={"PATH": os.environ["PATH"],
+                                       stderr=log, env={"PATH": ROOT + "/build:" + os.environ["PATH"],
                                                         "KVCTL_CONTEXTS_FILE": self.contexts_file})
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
@@ -130,7 +142,8 @@ class Manual(unittest.TestCase):
             found = store.get(b"/app/done-by")
             return bool(found and found.value == name)
 
-        self.assertEqual(self.start("locks", "").wait(SECONDS), 0)
+        self.assertEqual(self.start("locks", os.path.dirname(login["cert"])).wait(SECONDS), 0)
+        self.assertTrue(store.get(b"/app/etcd"))
         self.assertEqual(store.get(b"/app/version").value, b"42")
         self.assertTrue(store.get(b"/app/report"))
         first = self.start("worker", "first")
@@ -156,7 +169,7 @@ class Manual(unittest.TestCase):
             kvctl.must([leader], "--command-timeout=60s", "lease", "revoke", "%x" % lease)
         wait("the second worker takes over", lambda: works(b"second"))
         wait("the service registers again", lambda: store.get(b"/app/services/web-1"))
-        registry.send_signal(signal.SIGINT)
+        registry.send_signal(signal.SIGTERM)
         self.assertEqual((registry.wait(SECONDS), store.get(b"/app/services/web-1")), (0, None))
 
     def test_each_program_has_fewer_than_30_lines(self) -> None:

@@ -27,12 +27,13 @@ func main() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	if err := write(context.Background(), client, os.Args[2], os.Args[3]); err != nil {
+	readLine := func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') }
+	if err := write(context.Background(), client, os.Args[2], os.Args[3], readLine); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func write(ctx context.Context, client *clientv3.Client, name, key string) error {
+func write(ctx context.Context, client *clientv3.Client, name, key string, work func() (string, error)) error {
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(10))
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func write(ctx context.Context, client *clientv3.Client, name, key string) error
 	token := held.Kvs[0].CreateRevision
 	fmt.Println("token", token)
 
-	value, err := bufio.NewReader(os.Stdin).ReadString('\n') // the work, which may be slow
+	value, err := work() // may be slow
 	if err != nil {
 		return err
 	}
