@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Runs the programs under examples/ against one member, with kvctl as the competing client.
 
-LANGUAGES selects the examples. Those in Go and Java first download etcd's clients, which needs a
-network and about a minute: make interop.
+LANGUAGES selects the examples. Those in Go, Java and Node.js first download etcd's clients, which
+needs a network and about a minute: make interop.
 """
 
 import os
@@ -17,6 +17,7 @@ import kvctl
 import ports
 import report
 from cluster import ROOT, Cluster, eventually
+from support.app_cluster import AppCluster
 from support.process import Running
 
 LIMIT_SECONDS = 60
@@ -93,6 +94,25 @@ class Examples:
         self.assertEqual(kvctl.must(members, "get", "/result", "-w", "raw"), "done")
 
 
+class LoginExample:
+    def test_it_writes_with_a_login_while_a_member_is_down(self):
+        with AppCluster("examples-login") as cluster:
+            for number, member in enumerate(cluster.members):
+                member.host = "127.0.0.%d" % (number + 2)  # each certificate names another host
+            context = cluster.start_and_wait().app.credentials()
+            first = context["endpoints"].split(",")[0]
+            next(one for one in cluster.members if one.client_url == first).kill()
+            cluster.wait_writable(cluster.running()[0])
+            put = self.command("put") + [os.path.dirname(context["cert"]), "/app/mode"]
+            writer = start(self, put + ["fast"])
+            self.assertEqual(writer.wait(LIMIT_SECONDS), 0, writer.lines)
+            self.assertEqual(cluster.leader().client.get(b"/app/mode").value, b"fast")
+            cluster.kvctl("user", "revoke-role", "app", "app")
+            denied = start(self, put + ["slow"])
+            self.assertEqual(denied.wait(LIMIT_SECONDS), 1)
+            self.assertIn(b"permission denied", denied.out)
+
+
 class Sidecar(unittest.TestCase):
     def test_the_application_follows_releases(self):
         with Cluster("examples-sidecar", size=1) as cluster:
@@ -157,13 +177,19 @@ class Python(Examples, unittest.TestCase):
 class Go(Examples, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.folder = build("go", ["go", "vet", "./..."], ["go", "build", "-o", "bin/", "./..."])
+        cls.folder = build(
+            "go", ["go", "mod", "edit", "-replace", "kvd.invalid/kvd.git/cli/go=%s/cli/go" % ROOT],
+            ["go", "vet", "./..."], ["go", "build", "-o", "bin/", "./..."])
+
+    def test_its_own_tests_pass(self):
+        subprocess.run(["go", "test", "-count=1", "./..."], cwd=self.folder, check=True,
+                       env=dict(os.environ, PATH="%s/build:%s" % (ROOT, os.environ["PATH"])))
 
     def command(self, name):
         return [os.path.join(self.folder, "bin", name)]
 
 
-class Java(Examples, unittest.TestCase):
+class Java(Examples, LoginExample, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = build("java", ["mvn", "-q", "-B", "package"])
@@ -171,6 +197,16 @@ class Java(Examples, unittest.TestCase):
     def command(self, name):
         classes = "%s/target/classes:%s/target/lib/*" % (self.folder, self.folder)
         return ["java", "-cp", classes, name.capitalize()]
+
+
+class Node(LoginExample, unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = build("node", ["npm", "install", "--ignore-scripts", "--no-audit",
+                                    "--prefer-offline"])
+
+    def command(self, name):
+        return ["node", os.path.join(self.folder, name + ".js")]
 
 
 if __name__ == "__main__":
