@@ -101,7 +101,7 @@ static void json_release(struct json *j, const struct catalog *catalog,
         }
     }
     json_close_array(j);
-    if (outcome.from.len > 0) {
+    if (outcome.ran > 0 || outcome.rejected > 0) {
         json_name(j, "ran");
         json_int(j, outcome.ran);
         json_name(j, "rejected");

@@ -420,42 +420,57 @@ static bool has_reported(const struct hosts_report *report)
     return reported;
 }
 
-/* Returns whether the layer no longer needs the lease of the reports. If a permission or
- * a quota prevents the second key, the record takes that lease instead. */
-static bool write_stop(struct hosts_report *report, const struct entry *entry)
+static int write_stop(struct hosts_report *report, const struct entry *entry)
 {
     struct kvd_put_options options = {.lease = stop_lease_id(report)};
+    struct kvd_error error;
     char *record = hosts_stop_record(entry->value);
     int rc = kvd_put(report->scope, kvd_str(entry->stop_key), kvd_str(""), &options, NULL,
-                     NULL);
+                     &error);
 
-    options.lease = rc == 0 ? 0 : lease_id_of(main_key(report));
-    rc = kvd_put(report->scope, kvd_str(entry->key), kvd_str(record), &options, NULL,
-                 NULL);
+    if (rc == 0) {
+        rc = kvd_put(report->scope, kvd_str(entry->key), kvd_str(record), NULL, NULL,
+                     &error);
+    }
+    if ((rc == KVD_REFUSED || rc == KVD_NOT_FOUND) && !report->warned_denied) {
+        char *text = mem_printf("Cannot list this host as stopped in %s: %s", entry->key,
+                                error.text);
+
+        report->say(report->owner, text);
+        free(text);
+    }
     free(record);
-    return rc == 0 ? options.lease == 0 : !entry->exists;
+    return rc;
 }
 
-/* The values no longer change. A report that cannot be replaced stays, as after a crash.
- */
+/* The values no longer change. If the cluster refuses the record or its lease, the report
+ * is deleted, so that it holds up no rollback. Without a response it stays, as after a
+ * crash. */
 static void record_stop(struct hosts_report *report)
 {
     int64_t id = stop_lease_id(report);
     int64_t ttl_s;
-    bool replaced = true;
+    int rc = kvd_lease_grant(report->scope, LEASE_S, id, &id, &ttl_s, NULL);
+    bool unused = rc == 0;
 
-    if (kvd_lease_grant(report->scope, LEASE_S, id, &id, &ttl_s, NULL) == KVD_EXISTS) {
+    if (rc == KVD_EXISTS) {
         kvd_lease_renew(report->scope, id, &ttl_s, NULL);
+    } else if (rc != 0 && rc != KVD_REFUSED) {
+        return;
     }
     for (size_t i = 0; i < report->n; i++) {
-        const struct entry *entry = &report->entries[i];
-
-        if (entry->value != NULL) {
-            replaced &= write_stop(report, entry);
+        if (report->entries[i].value == NULL) {
+            continue;
         }
+        rc = write_stop(report, &report->entries[i]);
+        if (rc != 0 && rc != KVD_REFUSED && rc != KVD_NOT_FOUND) {
+            return;
+        }
+        unused &= rc != 0;
     }
-    if (replaced && report->lease != 0) {
-        revoke_lease(report, report->lease);
+    revoke_lease(report, lease_id_of(main_key(report)));
+    if (unused) {
+        revoke_lease(report, id);
     }
 }
 

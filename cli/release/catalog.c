@@ -416,7 +416,7 @@ struct release_step catalog_outcome(const struct release_pointers *pointers,
         for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
             const struct release_step *step = &pointers->log[i].steps[j];
 
-            if (!slice_eq(step->from, id) || (step->ran <= 0 && step->rejected <= 0)) {
+            if (!slice_eq(step->from, id)) {
                 continue;
             }
             if (step->who.len == 0) {

@@ -66,8 +66,8 @@ bool catalog_reinstates(const struct release_pointers *pointers,
 const struct release_switch *catalog_find_rollback(
     const struct release_pointers *pointers, struct slice id);
 
-/* Returns the step that last recorded whether hosts ran the release; its counts are 0 if
- * none did. Its time as the current release takes precedence over that as a canary. */
+/* Returns the step that last replaced the release; its counts are 0 if they are unknown.
+ * Its time as the current release takes precedence over that as a canary. */
 struct release_step catalog_outcome(const struct release_pointers *pointers,
                                     struct slice id);
 

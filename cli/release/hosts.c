@@ -90,7 +90,7 @@ static void match_stops(struct hosts *hosts, const json_t *leases)
     for (size_t i = 0; i < hosts->n; i++) {
         struct host_info info = hosts->items[i];
 
-        if (info.stopped && info.lease == 0) {
+        if (info.stopped) {
             info.lease = json_integer_value(json_object_get(leases, info.name));
         }
         if (!info.stopped || info.lease != 0) {
@@ -198,17 +198,19 @@ void hosts_free(struct hosts *hosts)
 
 /* ---- outcomes ---- */
 
-/* A host that rejected only a change of keys still runs the release. */
+/* A release that has passed its trial ran, whatever failed later. A program that is down
+ * proves nothing: it may have run with the release for months. */
 static void count_outcome(struct release_step *step, const struct host_info *info)
 {
-    enum host_verdict verdict = host_last_verdict(info);
-    bool assigned = slice_eq(info->assigned, step->from);
-    bool crashes = assigned && verdict == VERDICT_CRASHING;
+    bool declined = info->state == HOST_REFUSED || info->state == HOST_WAITS ||
+                    (info->state == HOST_FAILED && info->release.len > 0);
 
-    if (!crashes && slice_eq(info->release, step->from)) {
+    if (info->stopped) {
+        return;
+    }
+    if (slice_eq(info->release, step->from)) {
         step->ran++;
-    } else if (crashes ||
-               (verdict == VERDICT_REJECTED && slice_eq(info->wanted, step->from))) {
+    } else if (declined && slice_eq(info->wanted, step->from)) {
         step->rejected++;
     }
 }

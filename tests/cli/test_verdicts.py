@@ -64,6 +64,13 @@ class Reports(VerdictCase):
         eventually("a new host prunes the record", lambda: not self.stored("web-2"))
         self.assertEqual(self.verdicts()["web-1"], "stopped")
 
+    def test_a_stop_at_a_full_quota_deletes_the_report(self):
+        host = self.running_host()
+        self.out("quota", "set", self.prefix + ".hosts/", "--keys", "1")
+        self.stop_host("web-1")
+        host.wait_error("Cannot list this host as stopped")
+        self.assertEqual(self.verdicts(), {})
+
     def test_a_stopped_host_leaves_a_layer_that_it_drops(self):
         top = self.prefix + "-top"
         self.release("v1", "port=1\n")
@@ -127,18 +134,26 @@ class Rollbacks(VerdictCase):
     def test_a_rejected_release_is_listed_and_skipped(self):
         self.running_host("--check", CHECK)
         self.rejected("v2", "port=9090\n")
+        self.publish("v3")
         self.stop_host("web-1")  # so that its report does not protect v1 from --keep
-        self.release("v3", "port=3\n", "--keep", "1")
+        self.release("spare", "port=0\n", "--to", "canary", "--keep", "1")
+        self.rollback("spare")
         self.assertRegex(self.out("release", "list", self.prefix),
                          r"current\nv2 .* rejected by 1 host\nv1 .* ran on 1 host\n")
         self.assertIn("skipped v2", self.rollback("v3"))
         self.assertEqual(self.pointer(), "v1")
 
-        self.out("release", "switch", self.prefix, "v3")
         self.out("release", "switch", self.prefix, "v2")
         self.publish("v4")
+        self.rollback("v4")
+        self.assertEqual(self.pointer(), "v2", "an older rejection does not count")
+
+    def test_the_form_without_an_id_keeps_its_target(self):
+        self.publish("v1", "v2")
+        self.put_report("web-1", "v1", "v2", "refused")
+        self.publish("v3")
         self.rollback()
-        self.assertEqual(self.pointer(), "v2", "the form without an ID is frozen")
+        self.assertEqual(self.pointer(), "v2")
 
     def test_only_a_release_that_no_host_ran_is_skipped(self):
         base = self.prefix
@@ -146,8 +161,10 @@ class Rollbacks(VerdictCase):
                 ("v2", [("v1", "v2", "failed", 0), ("v2", "v2", "runs", 0)]),
                 ("v2", [("v2", "v2", "refused", 0)]),  # a change of keys
                 ("v2", [("v1", "v1", "runs", 0)]),
-                ("v1", [("v1", "v2", "failed", 0), ("v1", "v2", "waits", 0)]),
-                ("v1", [("v2", "v2", "runs", 3)]))):
+                ("v1", [("v1", "v2", "failed", 0)]),
+                ("v1", [("v1", "v2", "waits", 0)]),
+                ("v2", [("", "v2", "failed", 3)]),  # during an outage
+                ("v2", [("v2", "v2", "runs", 3)]))):
             self.prefix = "%s-%d" % (base, number)
             self.publish("v1", "v2")
             for host, (*report, failures) in enumerate(reports):

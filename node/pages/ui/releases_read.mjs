@@ -84,7 +84,7 @@ function hostOf(name, kv, pointers, stopLeases) {
     return {
         name,
         key: kv.key,
-        lease: kv.lease || (stopped ? stopLeases.get(name) : undefined),
+        lease: stopped ? stopLeases.get(name) : kv.lease,
         assigned: ids.filter(Boolean),
         release,
         wanted,

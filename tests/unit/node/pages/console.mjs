@@ -297,7 +297,8 @@ const tests = {
         for (const vector of JSON.parse(readFileSync(file, "utf8"))) {
             const {report, pointers = {"": "v2"}, age_s: age = 0} = vector;
             const read = pagedStore([
-                ["/app.hosts/web-1", JSON.stringify(report), "7"],
+                ["/app.hosts/web-1", JSON.stringify(report)],
+                ["/app.hosts/.lease/web-1", "", "7"],
                 ...Object.entries(pointers).map(([who, id]) => [
                     "/app/current" + (who && "@" + who),
                     `/app/releases/${id}/`,
