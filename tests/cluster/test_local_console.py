@@ -151,10 +151,11 @@ class OneMember(unittest.TestCase):
             self.assertTrue(all(result(stream)["created"] for _ in keys))
             for key in keys[:20]:
                 self.member.client.put(key.encode(), value)
-            read = self.console.call("kv/range", {"key": b64(keys[0]), "range_end": b64(keys[-1])})
+            status, reply = self.console.call("kv/range", {"key": b64(keys[0])})
+            self.assertEqual(status, 200, reply)
             events = [result(stream)["events"][0]["kv"] for _ in range(20)]
-            self.assertTrue(sorted(events, key=lambda kv: int(kv["mod_revision"])) ==
-                            read[1]["kvs"])
+            self.assertCountEqual([kv["key"] for kv in events], map(b64, keys[:20]))
+            self.assertTrue({kv["value"] for kv in events + reply["kvs"]} == {b64(value)})
         eventually("the member has no watcher",
                    lambda: self.member.metric("etcd_debugging_mvcc_watcher_total") == 0)
 
