@@ -10,7 +10,7 @@ autoInit: false
 # Built from deploy/container/Dockerfile. Either one string (default: kvd), or:
 # image:
 #   repository: registry.example.com/kvd
-#   tag: "1"  # default: the chart's appVersion
+#   tag: "1.0"  # in quotes, or YAML reads 1; default: the chart's appVersion
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []  # such as [{name: registry}]
 
@@ -45,10 +45,18 @@ tolerations: []
 affinity: {}  # a podAntiAffinity here replaces that of antiAffinity
 priorityClassName: ""
 
-# The defaults meet the "restricted" Pod Security Standard, with user, group and fsGroup 379 and a
-# read-only root file system. Each key here replaces one default, and null removes it.
-# podSecurityContext: {runAsUser: 1000}
-# securityContext: {readOnlyRootFilesystem: false}
+# These meet the "restricted" Pod Security Standard. A null in -f or --set removes a key.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 379
+  runAsGroup: 379
+  fsGroup: 379
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 
 podAnnotations: {}
 podLabels:

@@ -111,14 +111,16 @@ class Rendering(unittest.TestCase):
     def test_extras(self):
         values = yaml.safe_load((CHART / "values-off-site.yaml").read_text())
         values["extraContainers"] = [{"name": "agent"}]
-        found = self.render(**ROLLING, **values, podAnnotations={"a": True})["StatefulSet"]
-        spec, member = pod(found), pod(found)["containers"][0]
+        found = self.render(**values, podAnnotations={"a": True})
+        spec = pod(found["StatefulSet"])
+        member = spec["containers"][0]
         for key, items in (("extraEnv", member["env"]), ("extraVolumes", spec["volumes"]),
                            ("extraVolumeMounts", member["volumeMounts"]),
                            ("extraContainers", spec["containers"]),
                            ("extraInitContainers", spec["initContainers"])):
             self.assertEqual(items[-len(values[key]):], values[key])
-        self.assertEqual(found["spec"]["template"]["metadata"]["annotations"]["a"], "true")
+        for workload in (found["StatefulSet"], found["Job"]):
+            self.assertEqual(workload["spec"]["template"]["metadata"]["annotations"]["a"], "true")
 
     def test_optional_objects(self):
         on = {"enabled": True, "labels": {"release": "prometheus"}}
@@ -137,16 +139,27 @@ class Rendering(unittest.TestCase):
                          [([2379, 2380, 2381, 2382], [{"podSelector": selector}]),
                           ([2381], [{"podSelector": check}]), ([2379], clients), ([2381], None)])
 
-    def test_null_options_and_the_keys_of_a_parent_chart(self):
+    def test_as_a_subchart(self):
+        with tempfile.TemporaryDirectory() as parent:
+            shutil.copytree(CHART, parent + "/charts/kvd")
+            pathlib.Path(parent, "Chart.yaml").write_text("apiVersion: v2\nname: a\nversion: 1.0.0")
+            pathlib.Path(parent, "values.yaml").write_text(json.dumps({"global": {"a": 1}, "kvd": {
+                **ROLLING, "enabled": True}}))
+            found = self.render(parent, kvd={"podSecurityContext": {"runAsUser": None}})
+        context = pod(found["StatefulSet"])["securityContext"]
+        self.assertNotIn("runAsUser", context)
+        self.assertTrue(context["runAsNonRoot"])
+
+    def test_null_options(self):
         for options in (None, {"max-txn-ops": None}):
-            found = self.render(**ROLLING, options=options, enabled=True, **{"global": {"a": 1}})
+            found = self.render(**ROLLING, options=options)
             self.assertNotIn("null", json.dumps(found["StatefulSet"]))
 
     def test_mistakes_are_named(self):
         for values, text in (({"replicaCount": 5}, "replicaCount"),
                              ({"storage": {"class": "fast"}}, "class"),
                              ({"image": {"registry": "r"}}, "registry"),
-                             ({"image": {"tag": 1.10}}, "tag"),
+                             ({"image": {"tag": 1.10}, "updateStrategy": "OnDelete"}, "tag"),
                              ({"autoInit": "false"}, "autoInit"),
                              ({"updateStrategy": {"type": "RollingUpdate"}}, "must be the string"),
                              ({"options": {"backup-dir": "/b"}}, "set by the chart"),

@@ -66,7 +66,8 @@ automountServiceAccountToken: false
 {{- $context := dict "runAsNonRoot" true "runAsUser" 379 "runAsGroup" 379 "fsGroup" 379
                      "fsGroupChangePolicy" "OnRootMismatch"
                      "seccompProfile" (dict "type" "RuntimeDefault") }}
-securityContext: {{ include "kvd.override" (list $context .Values.podSecurityContext) }}
+securityContext: {{ include "kvd.override"
+                    (list dict (.Values.podSecurityContext | default $context)) }}
 {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with index $.Values $key }}
 {{ $key }}: {{ toJson . }}
@@ -85,7 +86,8 @@ image: {{ $image | quote }}
 imagePullPolicy: {{ .Values.imagePullPolicy }}
 {{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true
                      "capabilities" (dict "drop" (list "ALL")) }}
-securityContext: {{ include "kvd.override" (list $context .Values.securityContext) }}
+securityContext: {{ include "kvd.override"
+                    (list dict (.Values.securityContext | default $context)) }}
 {{- end }}
 
 {{/* Differs from kvd.selector, so that the check's pod never counts as a member. */}}

@@ -20,6 +20,12 @@ spec:
         {{- range $name, $value := omit (.Values.podLabels | default dict) "job" }}
         {{ $name }}: {{ $value | quote }}
         {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations:  # such as one that keeps out a service mesh
+        {{- range $name, $value := . }}
+        {{ $name | quote }}: {{ include "kvd.value" $value | quote }}
+        {{- end }}
+      {{- end }}
     spec:
       restartPolicy: Never
       enableServiceLinks: true
