@@ -158,9 +158,20 @@ class Managed(managed.Scenarios, Kubernetes):
         (revision,) = [one["revision"] for one in history if one["status"] == "deployed"]
         return str(revision)
 
-    def revert(self):
-        (command,) = self.steps("Revert a failed upgrade")
-        self.must(command.replace("REVISION", self.deployed_revision()))
+    def fail_and_revert(self):
+        """The upgrade adds a field, which works in kvd-2 and breaks kvd-1."""
+        good = self.deployed_revision()
+        broken = json.dumps([{"name": "broken", "image": "kvd:current",
+                              "command": ["sh", "-c", "[ `uname -n` != kvd-1 ]"]}])
+        self.refused(UPGRADE + "--timeout 60s --set updateStrategy=RollingUpdate "
+                     "--set-json extraInitContainers=" + shlex.quote(broken), "StatefulSet")
+        failed = str(json.loads(self.must("helm history kvd -o json"))[-1]["revision"])
+        self.wait("kvd-1 is broken", lambda: "initContainers" in self.pods()["kvd-1"]["spec"])
+        self.assert_check_refuses("helm rollback kvd %s --wait" % good, "but 2 pods are ready")
+        (revert,) = self.steps("Revert a failed upgrade")
+        self.must(revert.replace("FAILED", failed).replace("GOOD", good).replace("POD", "kvd-1"))
+        self.assert_ready(*THREE)
+        self.assertNotIn("initContainers", str([pod["spec"] for pod in self.pods().values()]))
 
     def assert_check_refuses(self, command, reason):
         state = "kubectl get sts/kvd cm/kvd-supervisor --ignore-not-found " \
@@ -174,7 +185,8 @@ class Managed(managed.Scenarios, Kubernetes):
         self.remove_all()
         images.install_release("0.6.0", images.FIRST_CHART)
         load_images("kvd:0.6.0")
-        self.perform("helm install kvd /work/0.6.0/helm --set image=kvd:0.6.0", "on kvd-0 kvd init")
+        self.perform("helm install kvd /work/0.6.0/helm --set image=kvd:0.6.0 "
+                     "--server-side=false", "on kvd-0 kvd init")  # patches as Helm 3 does
         self.connect()
         self.check()
         before = self.identities()
@@ -186,6 +198,7 @@ class Managed(managed.Scenarios, Kubernetes):
         self.check()
         with self.rolling():
             self.upgrade()
+            self.fail_and_revert()
         with self.rolling():
             self.must("helm rollback kvd 1")
             self.follow("Restart pods manually")
@@ -195,15 +208,8 @@ class Managed(managed.Scenarios, Kubernetes):
         good = self.deployed_revision()
         self.must(UPGRADE + "--set options.max-txn-ops=200")
         with self.rolling():
+            self.fail_and_revert()
             self.must("helm rollback kvd %s --wait" % good)
-
-        before = self.identities()
-        self.refused(UPGRADE + "--timeout 60s --set options.max-txn-ops=many", "StatefulSet")
-        self.assert_check_refuses("helm rollback kvd --wait", "but 2 pods are ready")
-        self.revert()
-        self.assert_ready(*THREE)
-        self.assertEqual(dict(self.identities().items() - before.items()).keys(), {"kvd-2"})
-        self.check()
 
     @managed.on_a_cluster
     def test_the_check_refuses_before_any_change(self):
@@ -218,7 +224,8 @@ class Managed(managed.Scenarios, Kubernetes):
                      "kubectl delete pod kvd-0")
         self.assert_check_refuses(UPGRADE + "--set updateStrategy=RollingUpdate",
                                   "but 2 pods are ready")
-        self.perform(UPGRADE + "--set options.max-txn-ops=null", "kubectl delete pod kvd-0")
+        self.perform("helm upgrade kvd deploy/helm --reset-then-reuse-values "
+                     "--set options.max-txn-ops=null", "kubectl delete pod kvd-0")
         self.check()
         self.must(UPGRADE + "--set updateStrategy=RollingUpdate,autoInit=false")
         self.wait("the pod has the setting",
