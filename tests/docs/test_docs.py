@@ -395,7 +395,8 @@ class Names(unittest.TestCase):
         bare = {name for folder in ("node", "kv", "raftlog", "proto", "cli", "tests", "deploy")
                 for _, _, names in os.walk(os.path.join(ROOT, folder)) for name in names}
         named = [(os.path.relpath(path, ROOT), name)
-                 for path in glob.glob(os.path.join(ROOT, "docs", "**", "*.md"), recursive=True)
+                 for pattern in ("docs/**/*.md", "tests/*.md")
+                 for path in glob.glob(os.path.join(ROOT, pattern), recursive=True)
                  for name in named_files(page(path))]
         self.assertGreater(len(named), 80)
         self.assertEqual([(path, name) for path, name in named if name not in bare and

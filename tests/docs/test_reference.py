@@ -18,7 +18,6 @@ import suites
 
 STATUS = re.compile(r'^API_STATUS\((\w+),\s*GRPC_(\w+),((?:\s*"[^"]*")+)\)', re.MULTILINE)
 RETRY_CLASSES = {"yes", "after a fix", "unknown outcome", "applied"}
-TEST_PREFIX = "Tests: "
 
 
 def read(name):
@@ -179,9 +178,9 @@ class Libkvd(unittest.TestCase):
 
 
 def named_tests(text):
-    """The names in backticks in the paragraphs that begin with "Tests: "."""
-    return [name for paragraph in text.split("\n\n") if paragraph.startswith(TEST_PREFIX)
-            for name in re.findall(r"`([^`]+)`", paragraph)]
+    """The names in backticks in each table row that has any, by the row's first cell."""
+    return {title: re.findall(r"`([^`]+)`", names)
+            for title, names in re.findall(r"^\| (.*?) \| (`.*) \|$", text, re.MULTILINE)}
 
 
 def missing_tests(names):
@@ -197,19 +196,19 @@ def missing_tests(names):
 
 class Guarantees(unittest.TestCase):
     def setUp(self):
-        self.text = read("docs/guarantees.md")
+        self.tests = named_tests(read("tests/guarantees.md"))
 
     def test_every_named_test_exists(self):
-        self.assertEqual(list(missing_tests(named_tests(self.text))), [])
+        self.assertEqual(list(missing_tests(sum(self.tests.values(), []))), [])
 
     def test_every_guarantee_names_a_test(self):
-        sections = re.split(r"^## ", self.text, flags=re.MULTILINE)[1:]
-        self.assertGreater(len(sections), 5)
-        self.assertEqual([section.partition("\n")[0] for section in sections
-                          if not named_tests(section)], [])
+        titles = re.findall(r"^## (.*)", read("docs/guarantees.md"), re.MULTILINE)
+        self.assertGreater(len(titles), 5)
+        self.assertEqual(list(self.tests), titles)
 
     def test_a_missing_test_is_found(self):
-        names = named_tests("Tests: `cluster/kills`, `cluster/none`,\n`cluster/kills:test_none`.")
+        row = "| A | `cluster/kills`, `cluster/none`, `cluster/kills:test_none` |"
+        names = named_tests(row)["A"]
         self.assertEqual(list(missing_tests(names)), ["cluster/none", "cluster/kills:test_none"])
 
 

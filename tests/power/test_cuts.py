@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Cuts the power under the real kvd and kvctl; see "Power cuts" in docs/testing.md.
+"""Cuts the power under the real kvd and kvctl; see "Power cuts" in tests/README.md.
 
 Each round records one scenario, builds the states that cuts at different moments could leave, and
 checks that kvd recovers from each. SEED repeats the choices but not the timing, so a state that
