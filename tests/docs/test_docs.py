@@ -142,14 +142,14 @@ class Commands(unittest.TestCase):
         self.assertGreater(len(list(blocks(text))), 10)
         self.assertEqual(self.mismatches(text), "")
 
-    def test_history(self):
-        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/history.md")), "")
+    def test_contexts(self):
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/contexts.md")), "")
 
     def test_sharing(self):
         self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/sharing.md")), "")
 
-    def test_everyday(self):
-        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/everyday.md")), "")
+    def test_load(self):
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/load.md")), "")
 
     def test_json(self):
         self.assertEqual(self.mismatches(page("docs/json-gateway.md")), "")
