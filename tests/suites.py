@@ -35,13 +35,14 @@ DIFFERENTIAL = {"check": {"SEEDS": "1", "CALLS": "1500"},
 FLIPS = {"check": "1", "soak": "211"}
 DAYS = {"check": "30", "soak": "365"}  # of a store that nobody looks after
 MIRROR_SECONDS = {"check": "0", "soak": "120"}  # of writes and kills on both sides
-LANGUAGES = {"check": "python", "soak": "python go java"}  # of examples/; some fetch packages
+LANGUAGES = {"check": "python", "soak": "python go java node"}  # of examples/; some download
 LONG = {"check": "", "soak": "1"}  # tests that take long where they add little
 KILLS = {"check": "30", "soak": "150"}
 DRILLS = {"check": "4", "soak": "50"}  # of disaster recovery
 MICROSECOND_RELEASE = "643fac5d"  # 0.3.0; some drills begin with a cluster that it restored
 UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
 BEFORE_EARLY_COMMIT = "93147cc2"  # 0.6.0
+BEFORE_STOP_RECORDS = "93147cc2"
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -271,10 +272,10 @@ def clusters(effort):
     drills, = [suite for suite in found if suite.name == "cluster/drills"]
     drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
     drills.needs = ["released-" + MICROSECOND_RELEASE]
-    incidents, = [suite for suite in found if suite.name == "cluster/incidents"]
-    incidents.variables = dict(variables, RELEASED=path("build/released", released()[-1]))
-    incidents.needs = ["released-" + released()[-1]]
     for suite in found:
+        if suite.name in ("cluster/incidents", "cluster/local_console"):
+            suite.variables = dict(variables, RELEASED=path("build/released", released()[-1]))
+            suite.needs = ["released-" + released()[-1]]
         if effort == "soak" and suite.name in ("cluster/setup", "cluster/init_from"):
             suite.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
             suite.needs = ["released-" + UNMANAGED_RELEASE]
@@ -416,7 +417,7 @@ def frameworks(effort):
         return []
     command = [PYTHON, path("tests/interop/frameworks.py")]
     return [Suite("frameworks/" + name.lower(), command + [name], 1800)
-            for name in ("Gunicorn", "FastAPI", "SpringBoot", "ShedLock")] + \
+            for name in ("Gunicorn", "FastAPI", "Celery", "Uwsgi", "SpringBoot", "ShedLock")] + \
         [script("frameworks/gevent", "tests/lib/gevent_check.py", 900),
          script("newest/grpcio", "tests/lib/grpcio_check.py", 900),
          script("newest/go_client", "tests/lib/go_newest.py", 1800)]
@@ -459,6 +460,9 @@ def compatibility(effort):
     found.append(script("compat/early_commit", "tests/compat/test_early_commit.py", 600,
                         variables={"RELEASED": path("build/released", BEFORE_EARLY_COMMIT)},
                         needs=["released-" + BEFORE_EARLY_COMMIT]))
+    found.append(script("compat/reports", "tests/compat/test_reports.py", 300,
+                        variables={"RELEASED": path("build/released", BEFORE_STOP_RECORDS)},
+                        needs=["released-" + BEFORE_STOP_RECORDS]))
     found.append(script("compat/command_lines", "tests/compat/test_command_lines.py", 1200,
                         variables={"RELEASED": path("build/released", last), "LONG": LONG[effort]},
                         needs=["released-" + last]))
