@@ -110,8 +110,9 @@ class Manual(unittest.TestCase):
         program = os.path.join(self.folder, name)
         with open(program + ".log", "wb") as log:
             process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", program, argument],
-                                       stderr=log, env={"PATH": ROOT + "/build:" + os.environ["PATH"],
-                                                        "KVCTL_CONTEXTS_FILE": self.contexts_file})
+                                       stderr=log,
+                                       env={"PATH": ROOT + "/build:" + os.environ["PATH"],
+                                            "KVCTL_CONTEXTS_FILE": self.contexts_file})
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process

@@ -253,7 +253,7 @@ FAKE(void, child_signal_group)(const struct child *child, int number)
     end_process(&here()->processes[child->pid], 0, 128 + number);
 }
 
-FAKE(void, child_pass_on)(const struct child *child, int number)
+FAKE(void, child_pass_on)(struct child *child, int number)
 {
     end_process(&here()->processes[child->pid], draw(400), 128 + number);
 }
