@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "cli/files/file_replace.h"
 #include "cli/files/links.h"
+#include "cli/lib/login_dir.h"
 
 #define PART          ".part"
 #define LOCK_TRIES    500
@@ -209,7 +210,7 @@ static int copy_attributes(const struct locked_dir *dir, int fd, const char *nam
         if (geteuid() != 0 || fstat(dir->fd, &old) != 0) {
             old = now;
         }
-        old.st_mode = 0600;
+        old.st_mode = strcmp(name, CREDENTIALS_RECOVERY) == 0 ? 0644 : 0600;
     }
     if (((old.st_uid != now.st_uid || old.st_gid != now.st_gid) &&
          fchown(fd, old.st_uid, old.st_gid) != 0) ||

@@ -23,7 +23,8 @@ void locked_dir_close(struct locked_dir *dir);
 int locked_dir_read(const char *dir, const char *name, struct buf *out, struct err *err);
 
 /* Replaces a file durably, keeping its owner, group and mode. A new file has mode 0600
- * and, if root creates it, the directory's owner. */
+ * and, if root creates it, the directory's owner. The record of a recovery has mode 0644:
+ * it holds no secret, and every reader of the directory needs it. */
 int locked_dir_put(const struct locked_dir *dir, const char *name, const char *text,
                    struct err *err);
 
