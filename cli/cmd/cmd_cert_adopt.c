@@ -236,7 +236,7 @@ static int load_key(struct adoption *a, struct cert **out, struct err *err)
         a->plan.name = set->context;
         a->plan.keep_settings = true;
     }
-    return login_read_key(set->key != NULL ? set->key : set->cert, out, err);
+    return login_read_key(&a->plan, set->key != NULL ? set->key : set->cert, out, err);
 }
 
 /* A member accepts enrollment only once it has applied the adoption and reloaded TLS. */

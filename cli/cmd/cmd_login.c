@@ -68,7 +68,7 @@ static int from_files(const struct settings *set, struct login_plan *plan,
     plan->endpoints = set->endpoints;
     endpoint_list_add(trust.endpoints, set->endpoints);
     if (rc == 0) {
-        rc = login_read_key(set->key != NULL ? set->key : set->cert, &key, err);
+        rc = login_read_key(plan, set->key != NULL ? set->key : set->cert, &key, err);
     }
     if (rc == 0) {
         rc = login_with_key(plan, &trust, key, err);

@@ -79,7 +79,7 @@ int local_member_load(const char *trust_dir, struct token *trust, struct cert **
         add_advertised(strcmp(dir, PACKAGED_TRUST_DIR) == 0 ? PACKAGED_CONFIG
                                                             : config_file,
                        trust->endpoints);
-        rc = login_read_key(key_file, key, err);
+        rc = login_read_key(NULL, key_file, key, err);
     }
     free(key_file);
     free(ca_file);

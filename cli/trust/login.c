@@ -41,25 +41,44 @@ static const char *keep(struct arena *arena, char *text)
 }
 
 /* A service that owns a login directory could link its key to one of root's. */
-static int read_key_file(const char *path, struct buf *out, struct err *err)
+static int read_key_file(struct login_plan *plan, const char *path, struct buf *out,
+                         struct err *err)
 {
     const char *slash = strrchr(path, '/');
     char *dir;
     int rc;
 
-    if (strcmp(slash != NULL ? slash + 1 : path, CREDENTIALS_KEY) != 0) {
+    if (plan == NULL || geteuid() != 0 ||
+        strcmp(slash != NULL ? slash + 1 : path, CREDENTIALS_KEY) != 0) {
         return small_file_read(path, out, err);
     }
     dir = slash != NULL ? mem_printf("%.*s", (int)(slash - path), path) : mem_strdup(".");
     rc = locked_dir_read(dir, CREDENTIALS_KEY, out, err);
     free(dir);
+    if (rc != 0) {
+        plan->why_root_only = arena_text(plan->arena, err->text);
+        rc = small_file_read(path, out, err);
+    }
     return rc;
 }
 
-int login_read_key(const char *path, struct cert **out, struct err *err)
+static int check_key_destination(const struct login_plan *plan, struct err *err)
+{
+    char *standard = credentials_dir(plan->name);
+    bool is_private = standard != NULL && strcmp(standard, plan->dir) == 0;
+
+    free(standard);
+    return plan->why_root_only == NULL || is_private
+               ? 0
+               : err_set(err, ERR_INVALID, "%s; it was not copied to %s",
+                         plan->why_root_only, plan->dir);
+}
+
+int login_read_key(struct login_plan *plan, const char *path, struct cert **out,
+                   struct err *err)
 {
     struct buf text = BUF_SECRET(LIMIT_TLS_FILE);
-    int rc = read_key_file(path, &text, err);
+    int rc = read_key_file(plan, path, &text, err);
 
     if (rc == 0 && cert_parse_key(buf_slice(&text), out, err) != 0) {
         rc = err_prefix(err, ERR_INVALID, "%s", path);
@@ -327,6 +346,7 @@ static int prepare(const struct login_attempt *a, struct err *err)
     }
     rc = choose_dir(plan, err);
     rc = rc == 0 ? follow_context(a, err) : rc;
+    rc = rc == 0 ? check_key_destination(plan, err) : rc;
     return rc == 0 ? check_conflicts(a, err) : rc;
 }
 

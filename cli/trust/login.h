@@ -15,6 +15,7 @@ struct login_plan {
     bool keep_settings;    /* change only the file paths of an existing context */
     int64_t timeout_ms;
     struct arena *arena;
+    const char *why_root_only; /* see login_read_key; otherwise NULL */
     /* Results; name, dir and endpoints are filled in too. */
     const char *user;
     const char *old_key; /* the ID of a key that was replaced here, or NULL */
@@ -34,7 +35,9 @@ int login_as_member(struct login_plan *plan, const struct token *trust,
 int login_with_key(struct login_plan *plan, const struct token *trust,
                    const struct cert *key, struct err *err);
 
-/* Loads a PEM private key. */
-int login_read_key(const char *path, struct cert **out, struct err *err);
+/* Loads a PEM private key. If root reaches it through another user's link, the plan may
+ * copy it only to root's default directory. plan is NULL if the key is not copied. */
+int login_read_key(struct login_plan *plan, const char *path, struct cert **out,
+                   struct err *err);
 
 #endif

@@ -49,6 +49,10 @@ class LoginDir(unittest.TestCase):
         os.symlink(self.member.credentials()["key"], self.dir + "/client.key")
         self.assertEqual(self.log_in_again().returncode, 3)
         self.assertTrue(os.path.islink(self.dir + "/client.key"))
+        self.owner.kvctl(  # to root's own directory, which the service cannot read
+            "login", "--name", "own", "--endpoints", self.member.client_url,
+            "--cert", self.member.credentials()["cert"], "--key", self.dir + "/client.key",
+            "--cacert", self.member.trust_dir + "/ca.crt")
 
     def test_it_needs_no_contexts_file_and_is_never_stored(self) -> None:
         self.assertEqual(self.kvctl("put", "/app/key", "1").stderr, "")
@@ -100,7 +104,7 @@ class LoginDir(unittest.TestCase):
             self.owner.kvctl("--context", context, "lock", "/app/job", "--", "sh", "-c",
                              'until test -e "$0"; do sleep 0.1; done', str(mark))
         self.assertEqual(self.log_in_again().returncode, 0)
-        self.assertTrue(mark.exists())
+        self.assertEqual(mark.stat().st_mode & 0o777, 0o644)  # for readers other than the owner
         self.member.kill()
         shutil.rmtree(self.member.dir)
         os.rename(old, self.member.dir)
