@@ -97,8 +97,9 @@ class ContextFiles(unittest.TestCase):
 
     def test_a_new_client_avoids_the_cluster_that_its_context_has_left(self):
         def is_replaced(origin, rank):
+            fixed64 = b"\x09" + origin.to_bytes(8, "little", signed=True)  # as a member sends it
             return self.cluster().members.is_replaced(
-                Message(encode((2, encode((1, origin))), (3, encode((1, rank))))))
+                Message(encode((2, fixed64), (3, encode((1, rank))))))
 
         write_contexts(self.path, "a", a={"endpoints": "old,new"})
         os.mkdir(self.path + "-recoveries")

@@ -24,7 +24,8 @@ const (
 	listTimelines = "/kvd.v1.History/ListTimelines"
 	unrelated     = "the endpoint belongs to another cluster than the one that this client has used"
 	replaced      = "a recovery has replaced the endpoint's cluster; to return to it deliberately, " +
-		"delete the context's file in contexts.json-recoveries, if any, and restart the client with only its endpoints"
+		"delete the context's file in contexts.json-recoveries or the login directory's recovery.json, if any, " +
+		"and restart the client with only its endpoints"
 )
 
 var (

@@ -16,8 +16,8 @@ PATIENCE = 2.0  # seconds for the first attempt; doubles after each attempt that
 PROBE_SECONDS = 2.0
 LIST_TIMELINES = "/kvd.v1.History/ListTimelines"
 REPLACED = ("a recovery has replaced the endpoint's cluster; to return to it deliberately, "
-            "delete the context's file in contexts.json-recoveries, if any, and restart the "
-            "client with only its endpoints")
+            "delete the context's file in contexts.json-recoveries or the login directory's "
+            "recovery.json, if any, and restart the client with only its endpoints")
 
 _MEMBER_LIST = "/etcdserverpb.Cluster/MemberList"
 _LINEARIZABLE = encode((1, 1))

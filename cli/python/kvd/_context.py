@@ -220,8 +220,8 @@ class Context:
             mark = json.loads(pathlib.Path(path).read_bytes())
             seen = {parse(one, False).address for one in _endpoints(str(mark["endpoints"]))}
             if any(member.address in seen for member in members.ranked()):
-                members.note_recovery(*(int(mark[name])
-                                        for name in ("origin", "rank", "cluster", "revision")))
+                members.note_recovery(int(mark["origin"]) % 2**64,  # kvctl stores it signed
+                                      *(int(mark[key]) for key in ("rank", "cluster", "revision")))
 
     def _has_changed(self) -> bool:
         if now() < self._checked + _CHECK_SECONDS:

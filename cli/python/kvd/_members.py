@@ -138,7 +138,7 @@ class Members:
     def is_replaced(self, history: Message) -> bool:
         """Whether a ListTimelinesResponse is from a cluster that a recovery has replaced. Up to
         kvd 0.5.0 it has no rank, and the revision decides: a recovery advances it."""
-        if not self._rank or history.message(2).integer(1) != self._recovered_origin:
+        if not self._rank or history.message(2).integer(1) % 2**64 != self._recovered_origin:
             return False
         if history.binaries(3):
             return history.message(3).integer(1) < self._rank
