@@ -47,7 +47,7 @@ static char *state_text(const struct catalog *catalog, const struct release_info
         report_append(&state, "modified", slice_str(""));
     }
     if (!catalog_is_live(&catalog->pointers, info->id)) {
-        struct release_step outcome = catalog_outcome(&catalog->pointers, info->id);
+        struct release_outcome outcome = catalog_outcome(catalog, info->id);
 
         append_hosts(&state, "ran on", outcome.ran);
         append_hosts(&state, "rejected by", outcome.rejected);
@@ -69,7 +69,7 @@ static void json_release(struct json *j, const struct catalog *catalog,
                          const struct release_info *info,
                          const struct last_writer *writer, bool modified)
 {
-    struct release_step outcome = catalog_outcome(&catalog->pointers, info->id);
+    struct release_outcome outcome = catalog_outcome(catalog, info->id);
 
     json_open_object(j);
     report_json_id(j, "id", info->id);

@@ -107,7 +107,7 @@ static int send(struct session *session, const struct catalog *catalog,
             return rc;
         }
     }
-    hosts_record_outcomes(&plan->record, catalog->client, &catalog->pointers);
+    plan->record.outcomes = catalog->reported;
     do {
         struct txn_build txn;
 
@@ -264,6 +264,8 @@ static enum exit_code run_switch(struct session *session, const void *values,
         rc = err_set(err, ERR_NOT_FOUND, "%s has no release of its own", options->to);
     }
     if (rc == 0) {
+        catalog.reported =
+            hosts_read_outcomes(catalog.client, &catalog.pointers, &session->arena);
         rc = switching_plan(&plan, &catalog.pointers,
                             slice_str(options->to != NULL ? options->to : ""), to,
                             slice_str(options->message != NULL ? options->message : ""),
@@ -447,20 +449,6 @@ static int withdraw(struct session *session, const char *prefix,
     return rc;
 }
 
-/* Returns the newest switch that replaced the release, or NULL. */
-static const struct release_switch *find_replacement(
-    const struct release_pointers *pointers, struct slice id)
-{
-    for (size_t i = 0; i < pointers->n_log; i++) {
-        for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
-            if (slice_eq(pointers->log[i].steps[j].from, id)) {
-                return &pointers->log[i];
-            }
-        }
-    }
-    return NULL;
-}
-
 /* The ID of a deleted release, such as v1, must not pass for an abbreviation of v10. */
 static int resolve_id(const struct catalog *catalog, const char *name, struct slice *id,
                       struct err *err)
@@ -470,7 +458,7 @@ static int resolve_id(const struct catalog *catalog, const char *name, struct sl
 
     *id = slice_str(name);
     if (catalog_is_live(&catalog->pointers, *id) ||
-        find_replacement(&catalog->pointers, *id) != NULL) {
+        catalog_find_replacement(&catalog->pointers, *id) != NULL) {
         return 0;
     }
     rc = catalog_find(catalog, name, &info, err);
@@ -485,7 +473,7 @@ static enum exit_code leave_unchanged(struct session *session, const char *prefi
                                       int64_t wait_ms, struct err *err)
 {
     const struct release_pointers *pointers = &catalog->pointers;
-    const struct release_switch *replaced = find_replacement(pointers, id);
+    const struct release_switch *replaced = catalog_find_replacement(pointers, id);
     int64_t until_ms = clock_after(wait_ms);
     char *shown = switching_id_text(id);
 
@@ -558,6 +546,8 @@ static enum exit_code run_rollback(struct session *session, const void *values,
             return exit_code_of(
                 err_set(err, ERR_NOT_FOUND, "nothing is released under %s", prefix));
         }
+        catalog.reported =
+            hosts_read_outcomes(catalog.client, &catalog.pointers, &session->arena);
         rc = withdraw(session, prefix, &catalog, bad->name, named, options, &plan, err);
     } while (rc == ERR_CONFLICT && --attempts > 0);
     return rc == 0 ? wait_for_hosts(session, prefix, &plan, options->wait_ms, err)

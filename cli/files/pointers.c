@@ -1,7 +1,8 @@
 /* Pointers and switch records form one range, <prefix>/current*. Records are JSON:
  *
  *     {"message":"new port",
- *      "steps":[{"who":"","from":"v1","to":"v2","ran":2,"rejected":1}],
+ *      "steps":[{"who":"","from":"v1","to":"v2"}],
+ *      "outcomes":[{"release":"v1","ran":2,"rejected":1}],
  *      "pointers":[{"who":"","release":"v2","sha256":"..."}],
  *      "back":{"release":"v3","sha256":"..."}}
  *
@@ -44,6 +45,21 @@ static void set_count(json_t *object, const char *name, int64_t count)
     }
 }
 
+static json_t *outcomes_json(const struct release_outcomes *outcomes)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < outcomes->n; i++) {
+        const struct release_outcome *outcome = &outcomes->items[i];
+        json_t *item = json_pack("{s:o}", "release", json_text_new(outcome->id));
+
+        set_count(item, "ran", outcome->ran);
+        set_count(item, "rejected", outcome->rejected);
+        json_array_append_new(list, item);
+    }
+    return list;
+}
+
 static json_t *switch_json(const struct release_switch *done)
 {
     json_t *steps = json_array();
@@ -57,8 +73,6 @@ static json_t *switch_json(const struct release_switch *done)
             json_pack("{s:o,s:o,s:o}", "who", json_text_new(step->who), "from",
                       json_text_new(step->from), "to", json_text_new(step->to));
 
-        set_count(item, "ran", step->ran);
-        set_count(item, "rejected", step->rejected);
         json_array_append_new(steps, item);
     }
     for (size_t i = 0; i < done->n_after; i++) {
@@ -73,6 +87,9 @@ static json_t *switch_json(const struct release_switch *done)
         set_name(back, &done->back);
         json_object_set_new(record, "back", back);
     }
+    if (done->outcomes.n > 0) {
+        json_object_set_new(record, "outcomes", outcomes_json(&done->outcomes));
+    }
     return record;
 }
 
@@ -86,13 +103,12 @@ struct slice release_rollback_text(const struct release_switch *done, struct are
     json_t *record = switch_json(done);
 
     json_object_del(record, "message");
+    json_object_del(record, "outcomes");
     json_object_del(json_object_get(record, "back"), "sha256");
     for (size_t i = 0; i < done->n_steps; i++) {
         json_t *step = json_array_get(json_object_get(record, "steps"), i);
 
         json_object_del(step, "from");
-        json_object_del(step, "ran");
-        json_object_del(step, "rejected");
         if (done->steps[i].who.len == 0) {
             json_object_del(step, "who");
         }
@@ -104,6 +120,23 @@ static struct release_name name_in(const json_t *object, struct arena *arena)
 {
     return (struct release_name){.id = json_text_in(object, "release", arena),
                                  .sum = json_text_in(object, "sha256", arena)};
+}
+
+static struct release_outcomes outcomes_in(const json_t *list, struct arena *arena)
+{
+    struct release_outcomes outcomes = {.n = json_array_size(list)};
+
+    outcomes.items = arena_zero(arena, outcomes.n * sizeof(*outcomes.items));
+    for (size_t i = 0; i < outcomes.n; i++) {
+        const json_t *item = json_array_get(list, i);
+
+        outcomes.items[i] = (struct release_outcome){
+            .id = json_text_in(item, "release", arena),
+            .ran = json_integer_value(json_object_get(item, "ran")),
+            .rejected = json_integer_value(json_object_get(item, "rejected")),
+        };
+    }
+    return outcomes;
 }
 
 static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
@@ -121,6 +154,7 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
         .n_steps = json_array_size(steps),
         .n_after = json_array_size(pointers),
         .back = name_in(json_object_get(record, "back"), arena),
+        .outcomes = outcomes_in(json_object_get(record, "outcomes"), arena),
     };
     out->steps = arena_zero(arena, out->n_steps * sizeof(*out->steps));
     out->after = arena_zero(arena, out->n_after * sizeof(*out->after));
@@ -130,8 +164,6 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
         out->steps[i] = (struct release_step){.who = json_text_in(step, "who", arena),
                                               .from = json_text_in(step, "from", arena),
                                               .to = json_text_in(step, "to", arena)};
-        out->steps[i].ran = json_integer_value(json_object_get(step, "ran"));
-        out->steps[i].rejected = json_integer_value(json_object_get(step, "rejected"));
         if (json_object_get(step, "from") == NULL) {
             out->steps[i].from = out->back.id;
         }

@@ -33,8 +33,19 @@ struct release_step {
     struct slice who;
     struct slice from; /* release IDs; len 0: none */
     struct slice to;
-    int64_t ran;      /* hosts that reported that they ran `from` */
-    int64_t rejected; /* hosts that reported that they rejected it */
+};
+
+/* How many hosts ran and rejected a release. */
+struct release_outcome {
+    struct slice id;
+    int64_t ran;
+    int64_t rejected;
+};
+
+/* What the last reports of all hosts said at one moment. */
+struct release_outcomes {
+    struct release_outcome *items;
+    size_t n; /* 0: unknown */
 };
 
 struct release_switch {
@@ -47,6 +58,7 @@ struct release_switch {
     struct release_pointer *after; /* all pointers, with who and name only */
     size_t n_after;
     struct release_name back; /* the release rolled back; id.len 0: none */
+    struct release_outcomes outcomes;
 };
 
 struct release_pointers {

@@ -407,23 +407,64 @@ const struct release_switch *catalog_find_rollback(
     return NULL;
 }
 
-struct release_step catalog_outcome(const struct release_pointers *pointers,
-                                    struct slice id)
+const struct release_switch *catalog_find_replacement(
+    const struct release_pointers *pointers, struct slice id)
 {
-    struct release_step canary = {0};
-
     for (size_t i = 0; i < pointers->n_log; i++) {
         for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
-            const struct release_step *step = &pointers->log[i].steps[j];
-
-            if (!slice_eq(step->from, id)) {
-                continue;
+            if (slice_eq(pointers->log[i].steps[j].from, id)) {
+                return &pointers->log[i];
             }
-            if (step->who.len == 0) {
-                return *step;
-            }
-            canary = canary.who.len > 0 ? canary : *step;
         }
     }
-    return canary;
+    return NULL;
+}
+
+/* ---- outcomes ---- */
+
+static void keep_highest(struct release_outcome *most,
+                         const struct release_outcomes *seen)
+{
+    for (size_t i = 0; i < seen->n; i++) {
+        if (slice_eq(seen->items[i].id, most->id)) {
+            most->ran = i64_max(most->ran, seen->items[i].ran);
+            most->rejected = i64_max(most->rejected, seen->items[i].rejected);
+        }
+    }
+}
+
+static const struct release_name *live_after(const struct release_switch *done,
+                                             struct slice id)
+{
+    for (size_t i = 0; i < done->n_after; i++) {
+        if (slice_eq(done->after[i].name.id, id)) {
+            return &done->after[i].name;
+        }
+    }
+    return NULL;
+}
+
+struct release_outcome catalog_outcome(const struct catalog *catalog, struct slice id)
+{
+    struct release_outcome most = {.id = id};
+    const struct release_name *live = NULL;
+    struct slice sum = {0};
+
+    for (size_t i = catalog->pointers.n_log; i > 0; i--) {
+        const struct release_switch *done = &catalog->pointers.log[i - 1];
+
+        keep_highest(&most, &done->outcomes);
+        if (live != NULL && done->outcomes.n == 0) {
+            most.rejected = 0; /* hosts may have run it since, unrecorded */
+        }
+        live = live_after(done, id);
+        if (live != NULL && live->sum.len > 0) {
+            if (sum.len > 0 && !slice_eq(sum, live->sum)) {
+                most.ran = most.rejected = 0; /* the ID now names other files */
+            }
+            sum = live->sum;
+        }
+    }
+    keep_highest(&most, &catalog->reported);
+    return most;
 }

@@ -22,6 +22,7 @@ struct catalog {
     struct release_pointers pointers;
     struct release_info *items; /* the newest first */
     size_t n;
+    struct release_outcomes reported; /* now; set by a caller that is about to switch */
 };
 
 /* Reads at one revision; rev 0 means now. The result is allocated from the arena. */
@@ -66,9 +67,11 @@ bool catalog_reinstates(const struct release_pointers *pointers,
 const struct release_switch *catalog_find_rollback(
     const struct release_pointers *pointers, struct slice id);
 
-/* Returns the step that last replaced the release; its counts are 0 if they are unknown.
- * Its time as the current release takes precedence over that as a canary. */
-struct release_step catalog_outcome(const struct release_pointers *pointers,
-                                    struct slice id);
+/* Returns the newest switch that replaced the release, or NULL. */
+const struct release_switch *catalog_find_replacement(
+    const struct release_pointers *pointers, struct slice id);
+
+/* Returns the highest counts that any switch has seen for the release; 0: none known. */
+struct release_outcome catalog_outcome(const struct catalog *catalog, struct slice id);
 
 #endif

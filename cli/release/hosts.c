@@ -14,6 +14,7 @@
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
+#include "cli/release/catalog.h"
 #include "cli/release/switching.h"
 
 #define WHY_SHOWN ERR_TEXT_MAX
@@ -198,43 +199,65 @@ void hosts_free(struct hosts *hosts)
 
 /* ---- outcomes ---- */
 
-/* A release that has passed its trial ran, whatever failed later. A program that is down
- * proves nothing: it may have run with the release for months. */
-static void count_outcome(struct release_step *step, const struct host_info *info)
+static struct release_outcome *find_or_add(struct release_outcomes *outcomes,
+                                           struct slice id, struct arena *arena)
+{
+    for (size_t i = 0; i < outcomes->n; i++) {
+        if (slice_eq(outcomes->items[i].id, id)) {
+            return &outcomes->items[i];
+        }
+    }
+    outcomes->items[outcomes->n] = (struct release_outcome){.id = arena_dup(arena, id)};
+    return &outcomes->items[outcomes->n++];
+}
+
+/* A program that is down proves nothing: it may have run with the release for months. */
+static bool rejects_assigned(const struct host_info *info)
 {
     bool declined = info->state == HOST_REFUSED || info->state == HOST_WAITS ||
                     (info->state == HOST_FAILED && info->release.len > 0);
 
-    if (info->stopped) {
-        return;
-    }
-    if (slice_eq(info->release, step->from)) {
-        step->ran++;
-    } else if (declined && slice_eq(info->wanted, step->from)) {
-        step->rejected++;
-    }
+    return declined && slice_eq(info->wanted, info->assigned) &&
+           !slice_eq(info->release, info->assigned);
 }
 
-void hosts_record_outcomes(struct release_switch *record, struct client *client,
-                           const struct release_pointers *before)
+/* Keeps arbitrary text in reports out of the switch records. */
+static bool was_live(const struct release_pointers *pointers, struct slice id)
 {
-    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    struct hosts hosts = {.pointers = *before};
+    return id.len > 0 && (catalog_is_live(pointers, id) ||
+                          catalog_find_replacement(pointers, id) != NULL);
+}
+
+struct release_outcomes hosts_read_outcomes(struct client *client,
+                                            const struct release_pointers *pointers,
+                                            struct arena *arena)
+{
+    struct arena reports = {.max = LIMIT_CLIENT_ARENA};
+    struct hosts hosts = {.pointers = *pointers};
+    struct release_outcomes outcomes = {0};
     struct err err;
-    int rc = before->n > 0 ? read_reports(&hosts, client, &arena, &err) : 0;
+    int rc = pointers->n > 0 ? read_reports(&hosts, client, &reports, &err) : 0;
 
     if (rc != 0 && !switching_denied(rc, client)) {
         fprintf(stderr,
                 "warning: cannot record whether hosts ran the previous release: %s\n",
                 err.text);
     }
-    for (size_t i = 0; rc == 0 && i < record->n_steps; i++) {
-        for (size_t k = 0; record->steps[i].from.len > 0 && k < hosts.n; k++) {
-            count_outcome(&record->steps[i], &hosts.items[k]);
+    outcomes.items = arena_alloc(arena, 2 * hosts.n * sizeof(*outcomes.items));
+    for (size_t i = 0; rc == 0 && i < hosts.n; i++) {
+        const struct host_info *info = &hosts.items[i];
+
+        if (was_live(pointers, info->release)) {
+            find_or_add(&outcomes, info->release, arena)->ran++;
+        }
+        if (info->assigned.len > 0) {
+            find_or_add(&outcomes, info->assigned, arena)->rejected +=
+                rejects_assigned(info) ? 1 : 0;
         }
     }
     hosts_free(&hosts);
-    arena_close(&arena);
+    arena_close(&reports);
+    return outcomes;
 }
 
 /* ---- matching --to ---- */

@@ -22,10 +22,11 @@ int hosts_read_problems(struct hosts *hosts, struct client *client, const char *
                         struct arena *arena, struct err *err);
 void hosts_free(struct hosts *hosts);
 
-/* Adds to a planned switch how many hosts ran and rejected the releases that it replaces,
- * by their last reports. A switch must work without them, so a failure adds nothing. */
-void hosts_record_outcomes(struct release_switch *record, struct client *client,
-                           const struct release_pointers *before);
+/* Counts the hosts that run and reject each release, by their last reports, even if they
+ * have stopped. A switch must work without the counts, so a failure returns none. */
+struct release_outcomes hosts_read_outcomes(struct client *client,
+                                            const struct release_pointers *pointers,
+                                            struct arena *arena);
 
 /* Warns on stderr if hosts report but none matches who, since no host would get the
  * release. */

@@ -345,8 +345,8 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
         rc = switching_plan(&plan->switching, &plan->pointers, plan->who, name,
                             message_of(import), arena, err);
         if (rc == 0) {
-            hosts_record_outcomes(&plan->switching.record, import->client,
-                                  &plan->pointers);
+            plan->switching.record.outcomes =
+                hosts_read_outcomes(import->client, &plan->pointers, arena);
         }
     }
     rc = rc == 0 ? encode_manifest(plan, err) : rc;

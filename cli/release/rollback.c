@@ -5,7 +5,7 @@ static const struct release_info *usable(const struct catalog *catalog, struct s
                                          struct slice current, bool skip_rejected)
 {
     const struct release_info *info = id.len > 0 ? catalog_get(catalog, id) : NULL;
-    struct release_step outcome = catalog_outcome(&catalog->pointers, id);
+    struct release_outcome outcome = catalog_outcome(catalog, id);
 
     if (skip_rejected && outcome.rejected > 0 && outcome.ran <= 0) {
         return NULL;

@@ -143,10 +143,73 @@ class Rollbacks(VerdictCase):
         self.assertIn("skipped v2", self.rollback("v3"))
         self.assertEqual(self.pointer(), "v1")
 
+        self.out("del", self.prefix + ".hosts/web-1")
         self.out("release", "switch", self.prefix, "v2")
         self.publish("v4")
         self.rollback("v4")
-        self.assertEqual(self.pointer(), "v2", "an older rejection does not count")
+        self.assertEqual(self.pointer(), "v2", "without reports, an older rejection is void")
+
+    def assert_returns_to(self, target, withdrawn="v3"):
+        self.rollback(withdrawn)
+        self.assertEqual(self.pointer(), target)
+
+    def test_a_rejection_by_a_stopped_host_counts(self):
+        self.running_host("--check", CHECK)
+        self.rejected("v2", "port=9090\n")
+        self.stop_host("web-1")
+        self.publish("v3")
+        self.assert_returns_to("v1")
+
+    def test_a_release_that_a_stopped_host_ran_is_not_skipped(self):
+        self.running_host()
+        self.publish("v2")
+        self.runs("web-1", "v2")
+        self.stop_host("web-1")
+        self.put_report("web-2", "v1", "v2", "refused")
+        self.publish("v3")
+        self.out("del", self.prefix + ".hosts/web-1")
+        self.assert_returns_to("v2")
+
+    def promote_through_canary(self, name):
+        self.assertEqual(self.release(name, "port=%s\n" % name, "--to", "web-1").returncode, OK)
+        self.put_report("web-1", name, name, "runs")
+        self.publish(name)
+
+    def test_a_rejection_by_a_later_canary_counts(self):
+        self.publish("v1", "v2")
+        self.put_report("web-1", "v1", "v2", "failed")
+        self.promote_through_canary("v3")
+        self.assert_returns_to("v1")
+
+    def test_a_release_that_a_later_canary_ran_is_not_skipped(self):
+        self.publish("v1", "v2")
+        self.put_report("web-1", "v2", "v2", "runs")
+        self.put_report("web-2", "v1", "v2", "refused")
+        self.promote_through_canary("v3")
+        self.assertRegex(self.out("release", "list", self.prefix),
+                         r"v2 .* ran on 1 host, rejected by 1 host\n")
+        self.assert_returns_to("v2")
+
+    def test_a_trial_that_ends_after_the_switch_counts(self):
+        self.publish("v1", "v2")
+        self.put_report("web-1", "v1", "v2", "refused")
+        self.publish("v3")
+        self.put_report("web-2", "v2", "v3", "refused")
+        self.assert_returns_to("v2")
+
+    def test_a_run_counts_until_the_id_names_other_files(self):
+        base = self.prefix
+        for target, text in (("v2", "port=v2\n"), ("v3", "port=other\n")):
+            self.prefix = "%s-%s" % (base, target)
+            self.publish("v1", "v2")
+            self.put_report("web-1", "v2", "v2", "runs")
+            self.publish("v3")
+            self.put_report("web-1", "v3", "v3", "runs")
+            self.out("release", "delete", self.prefix, "v2", "--force")
+            self.assertEqual(self.release("v2", text).returncode, OK)
+            self.put_report("web-1", "v3", "v2", "refused")
+            self.publish("v4")
+            self.assert_returns_to(target, "v4")
 
     def test_the_form_without_an_id_keeps_its_target(self):
         self.publish("v1", "v2")
