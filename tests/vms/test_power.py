@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Three virtual machines with ext4, XFS and btrfs: the installation guide's setup, power-offs under
-writes, and a reboot. Needs root. POWER_OFFS counts machines, and SEED repeats the choices."""
+writes, and a reboot. A fourth has the guide's encrypted volume. Needs root. POWER_OFFS counts
+machines, and SEED repeats the choices."""
 
 import contextlib
 import hashlib
@@ -20,6 +21,7 @@ from client import Failed
 from cluster import eventually
 from machine import IMAGE, SECONDS, Machine, create_bridge, power_off
 from support.managed import User, tokens_in
+from support.managed_runbook import section
 
 POWER_OFFS = int(os.environ.get("POWER_OFFS", "20"))
 SEED = int(os.environ.get("SEED", random.randrange(10 ** 6)))
@@ -53,13 +55,49 @@ class Writer(threading.Thread):
         eventually("writes succeed", lambda: len(self.acknowledged) >= wanted, SECONDS)
 
 
+def setUpModule():
+    shutil.rmtree(FOLDER, ignore_errors=True)
+    os.makedirs(FOLDER)
+    create_bridge()
+
+
+class EncryptedVolume(unittest.TestCase):
+    def test_the_member_runs_only_on_the_volume(self):
+        machine = Machine(4, "ext4", FOLDER)
+        self.addCleanup(power_off, machine)
+        machine.power_on()
+        machine.boot_id()
+        # The machine has no udev, so systemd would wait forever for a device below /dev.
+        unlock = "modprobe -a loop dm-crypt && DM_DISABLE_UDEV=1 cryptsetup open -d /key " \
+            "/volume volume && cp -aL /dev/mapper/volume /var/unlocked"
+        machine.run("echo secret >/key && truncate -s 1G /volume && cryptsetup luksFormat -q "
+                    "--pbkdf pbkdf2 --pbkdf-force-iterations 1000 /volume /key && " + unlock)
+        machine.run("mkfs.ext4 -q /var/unlocked && mkdir -p /srv/encrypted && echo /var/unlocked "
+                    "/srv/encrypted ext4 nofail >>/etc/fstab && mount /srv/encrypted")
+        steps = section("guide/install.md", "Optional: use an encrypted volume")
+        machine.run("set -e\n" + steps.split("```sh\n")[1].split("```")[0])
+        machine.run("kvd init --timeout 5m --address " + machine.address)
+        machine.run(KVCTL + "put a b")
+        eventually("a backup is on the volume", lambda: machine.run(
+            "ls /srv/encrypted/var/backups/kvd/*/*.db"), SECONDS, 1)
+        machine.run("rm /var/unlocked && sync")
+
+        power_off(machine)
+        machine.power_on()
+        machine.boot_id()
+        self.assertIn("dependency", machine.run("! systemctl start kvd"))
+        self.assertEqual(machine.run("find /var/lib/kvd* /var/backups /srv -type f"), "")
+        machine.run(unlock + " && systemctl start kvd")
+        machine.run("mountpoint /var/backups/kvd")
+        self.assertEqual(machine.run(KVCTL + "get a --print-value-only"), "b\n")
+        machine.run("systemctl stop kvd && kvd init --from-survivor --timeout 5m")
+        self.assertEqual(machine.run(KVCTL + "get a --print-value-only"), "b\n")
+
+
 class Machines(unittest.TestCase):
     def setUp(self):
         print("SEED=%d" % SEED, flush=True)
         self.random = random.Random(SEED)
-        shutil.rmtree(FOLDER, ignore_errors=True)
-        os.makedirs(FOLDER)
-        create_bridge()
         file_systems = self.random.sample(["ext4", "xfs", "btrfs"], 3)
         self.machines = [Machine(number, name, FOLDER)
                          for number, name in enumerate(file_systems, 1)]
