@@ -10,7 +10,7 @@ autoInit: false
 # Built from deploy/container/Dockerfile. Either one string (default: kvd), or:
 # image:
 #   repository: registry.example.com/kvd
-#   tag: "1.0"  # in quotes, or YAML reads 1; default: the chart's appVersion
+#   tag: "1.0"  # default: the chart's appVersion
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []  # such as [{name: registry}]
 

@@ -81,7 +81,7 @@ class Rendering(unittest.TestCase):
     def test_images(self):
         version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
         for image, expected in (("r:5000/kvd:1", "r:5000/kvd:1"),
-                                ({"tag": 20261231}, "kvd:20261231"),
+                                ({"tag": "2"}, "kvd:2"),
                                 ({"repository": "r/kvd", "tag": "1.10"}, "r/kvd:1.10"),
                                 ({"repository": "r/kvd"}, "r/kvd:" + version)):
             found = self.render(image=image, **ROLLING)
@@ -159,7 +159,7 @@ class Rendering(unittest.TestCase):
         for values, text in (({"replicaCount": 5}, "replicaCount"),
                              ({"storage": {"class": "fast"}}, "class"),
                              ({"image": {"registry": "r"}}, "registry"),
-                             ({"image": {"tag": 1.10}, "updateStrategy": "OnDelete"}, "tag"),
+                             ({"image": {"tag": 1.0}, "updateStrategy": "OnDelete"}, "quote it"),
                              ({"autoInit": "false"}, "autoInit"),
                              ({"updateStrategy": {"type": "RollingUpdate"}}, "must be the string"),
                              ({"options": {"backup-dir": "/b"}}, "set by the chart"),

@@ -79,8 +79,11 @@ securityContext: {{ include "kvd.override"
 {{- define "kvd.container" -}}
 {{- $image := .Values.image | default "kvd" }}
 {{- if kindIs "map" $image }}
+  {{- if not (has (kindOf $image.tag) (list "string" "invalid")) }}
+    {{- fail "image.tag must be a string, or 1.0 would become 1; quote it, or use --set-string" }}
+  {{- end }}
   {{- $image = printf "%s:%s" ($image.repository | default "kvd")
-                              (include "kvd.value" ($image.tag | default .Chart.AppVersion)) }}
+                              ($image.tag | default .Chart.AppVersion) }}
 {{- end -}}
 image: {{ $image | quote }}
 imagePullPolicy: {{ .Values.imagePullPolicy }}
