@@ -343,6 +343,9 @@ void actions_run(struct reload *r, struct rollout_event event)
         event = perform(r, action, &cause, &why);
     } while (action != ROLLOUT_WAIT && !r->exits);
     intake_answer(r->intake, ROLLOUT_WAIT, &r->state);
+    if (r->exits && r->state.shutdown.exit_code == EXIT_OK) {
+        return; /* not a failure: the record of the stop keeps the previous report */
+    }
     if (rollout_status(&r->state, &status)) {
         hosts_report_set(r->report, &status);
     }

@@ -6,6 +6,7 @@ Environment: as for test_hosts.py. The last line is "N passed, N failed".
 
 import json
 import signal
+import tempfile
 
 from support import cli as kvctl
 from cluster import eventually
@@ -49,6 +50,14 @@ class Reports(VerdictCase):
         self.assertEqual(self.verdicts(), {"web-1": "applied", "web-2": "stopped"})
         self.out("del", self.prefix + ".hosts/web-2")
         self.assertEqual(self.verdicts(), {"web-1": "applied"})
+
+    def test_a_program_that_succeeds_leaves_no_failure(self):
+        self.release("v1", "port=1\n")
+        with tempfile.TemporaryDirectory() as folder:
+            self.out("reload", "--prefix", self.prefix, "--into", folder + "/conf", "--name", "job",
+                     "--", "true")
+        self.assertEqual(self.verdicts(), {"job": "stopped"})
+        self.assertNotIn("failed", self.status())
 
     def test_a_stop_expires_with_its_lease(self):
         self.release("v1", "port=1\n")
