@@ -30,6 +30,8 @@ from versions import released_server
 ALLOWED = {
     r"^kvctl load .* --prune .* --profile (local|prod|testing|TEST): exit code 4, now 0$":
         "0.6.0 took these profiles for misspellings and refused them, unlike 0.5.0",
+    r"^kvctl release rollback /web extra: exit code 128, now 4$":
+        "the second argument is now the ID of a release, which does not exist",
 }
 
 # The commands without a working case, and why.
@@ -101,7 +103,7 @@ def is_output_kept(old, new, only_structure):
 def described(changes):
     """Without the server's own records and the reports of hosts."""
     return [normalized(repr((key, change and (change[0], bool(change[1])))))
-            for key, change in changes.items() if not re.search(rb"^_kvd/|/\.hosts/", key)]
+            for key, change in changes.items() if not re.search(rb"^_kvd/|\.hosts/", key)]
 
 
 class Build:
