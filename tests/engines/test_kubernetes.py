@@ -214,6 +214,8 @@ class Managed(managed.Scenarios, Kubernetes):
     @managed.on_a_cluster
     def test_the_check_refuses_before_any_change(self):
         self.assert_check_refuses(UPGRADE + "--set replicas=2", "has 3 members")
+        self.assert_check_refuses(  # without the earlier values
+            "helm upgrade kvd deploy/helm --set image=kvd:current,replicas=2", "has 3 members")
         self.assert_check_refuses(UPGRADE + "--set image=kvd:missing,imagePullPolicy=Never",
                                   "kvd:missing")
 

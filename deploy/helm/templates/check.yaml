@@ -1,4 +1,8 @@
-{{- if include "kvd.rolls" . }}
+{{- /* An upgrade that omits the earlier values resets updateStrategy together with replicas. */}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- if or (include "kvd.rolls" .)
+          (and (eq (dig "spec" "updateStrategy" "type" "" $live) "RollingUpdate")
+               (lt (int .Values.replicas) (int (dig "spec" "replicas" 0 $live)))) }}
 # Runs the new image, so a missing one also fails before any member stops.
 apiVersion: batch/v1
 kind: Job
