@@ -273,7 +273,11 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
         code = (enum exit_code)r->state.shutdown.exit_code;
     }
     intake_close(r->intake);
-    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown.signal != 0);
+    if (code == EXIT_OK && r->state.shutdown.signal == 0 && !r->state.now.settled) {
+        hosts_report_remove(r->report); /* a job that never stayed up serves no files */
+    } else {
+        hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown.signal != 0);
+    }
     local_edits_close(r->edits);
     released_files_close(&r->released);
     return code;

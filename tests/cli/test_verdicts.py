@@ -51,12 +51,16 @@ class Reports(VerdictCase):
         self.out("del", self.prefix + ".hosts/web-2")
         self.assertEqual(self.verdicts(), {"web-1": "applied"})
 
-    def test_a_program_that_succeeds_leaves_no_failure(self):
+    def test_a_program_that_succeeds_stays_listed_only_if_it_had_settled(self):
         self.release("v1", "port=1\n")
         with tempfile.TemporaryDirectory() as folder:
-            self.out("reload", "--prefix", self.prefix, "--into", folder + "/conf", "--name", "job",
-                     "--", "true")
-        self.assertEqual(self.verdicts(), {"job": "stopped"})
+            reload = ("reload", "--prefix", self.prefix, "--into", folder + "/conf", "--name", "a")
+            self.out(*reload, "--settle", "1h", "--", "true")
+            self.assertEqual(self.out("get", "--prefix", self.prefix + ".hosts/"), "")
+            self.out(*reload, "--settle", "100ms", "--", "sh", "-c",
+                     'until "$0" release status "$1" -w json | grep -q "$2"; do sleep 0.2; done',
+                     kvctl.KVCTL, self.prefix, '"verdict":"applied"')
+        self.assertEqual(self.verdicts(), {"a": "stopped"})
         self.assertNotIn("failed", self.status())
 
     def test_a_stop_expires_with_its_lease(self):

@@ -103,7 +103,7 @@ def is_output_kept(old, new, only_structure):
 def described(changes):
     """Without the server's own records and the reports of hosts."""
     return [normalized(repr((key, change and (change[0], bool(change[1])))))
-            for key, change in changes.items() if not re.search(rb"^_kvd/|\.hosts/", key)]
+            for key, change in changes.items() if not re.search(rb"^_kvd/|/\.hosts/", key)]
 
 
 class Build:
