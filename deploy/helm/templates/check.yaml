@@ -10,7 +10,7 @@ metadata:
   name: {{ .Release.Name }}-check
   labels: {{- include "kvd.checkSelector" . | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: pre-upgrade{{ if include "kvd.rolls" . }},pre-rollback{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
