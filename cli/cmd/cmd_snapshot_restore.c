@@ -76,9 +76,6 @@ static void report_member(const struct options *options,
             fprintf(stderr, "It will have 16 digits, because --past or a backup in this "
                             "directory has. Clients that write JSON numbers with 14 "
                             "digits cannot use it.\n");
-        } else if (options->restore.past == 0) {
-            fprintf(stderr, "If the lost cluster had revisions of 16 digits, restore "
-                            "every member with --past and such a revision instead.\n");
         }
     } else {
         fprintf(stderr,

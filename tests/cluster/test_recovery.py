@@ -102,6 +102,7 @@ class Recovery(unittest.TestCase):
                     done = restore(new, new.members[0], folder, *options)
                     self.assertEqual(done.returncode, 0, done.stderr)
                     self.assertEqual("--past %d" % highest in done.stderr, is_reported)
+                    self.assertNotIn("16 digits", done.stderr)
                     revision = new.start_and_wait().wait_writable(new.members[0], b"new")
                     self.assertEqual(revision < highest, is_reported)
             with ManagedCluster("recovery-init", size=1) as new:  # kvd init needs no --past
