@@ -10,7 +10,7 @@
 
 static void write_revoked(FILE *out, const struct restore_key *keys, size_t n)
 {
-    fputs("These keys stay revoked, because a later kvctl cert revoke names them. To "
+    fputs("These keys stay revoked, because the log archive has their revocation. To "
           "admit such a client again, create a token with kvctl invite --user NAME, and "
           "run kvctl login TOKEN --force on its host:\n",
           out);

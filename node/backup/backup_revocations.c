@@ -3,8 +3,8 @@
  * Raft index. In the others of the same origin, such as that of an earlier recovery,
  * indexes repeat, so the time decides.
  *
- * A member proposes a revocation only for an administrator, so a command counts without
- * the checks of the state machine. */
+ * A member proposes a revocation only for an administrator or for the key's owner, so a
+ * command counts without the checks of the state machine. */
 #include "node/backup/backup_revocations.h"
 
 #include <errno.h>
@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/key_id.h"
 #include "base/local_time.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -58,15 +57,10 @@ static void find_keys(const struct scan *scan, const Kvd__Command__Batch *batch)
     for (size_t i = 0; i < batch->n_commands; i++) {
         const Kvd__Command__Command *command = batch->commands[i];
 
-        if (command->request_case != KVD__COMMAND__COMMAND__REQUEST_TRUST_REVOKE) {
-            continue;
-        }
-        for (size_t k = 0; k < command->trust_revoke->n_keys; k++) {
-            ProtobufCBinaryData id = command->trust_revoke->keys[k];
-
-            if (id.len == KEY_ID_SIZE) {
-                scan->search->found(scan->search->owner, id.data);
-            }
+        if (command->request_case == KVD__COMMAND__COMMAND__REQUEST_TRUST_REVOKE ||
+            (command->request_case == KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL &&
+             command->trust_enroll->invitation.len == 0)) {
+            scan->search->found(scan->search->owner, command);
         }
     }
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "api/timeline.h"
+#include "command.pb-c.h"
 
 struct backup_revocations {
     const char *const *paths; /* searched at any depth; they need not exist */
@@ -17,8 +18,9 @@ struct backup_revocations {
     const struct timelines *timelines;
     uint64_t index;
     int64_t at_ms;
-    /* Called for each key ID that a command names, possibly more than once. */
-    void (*found)(void *owner, const uint8_t *key_id);
+    /* Called for each TrustRevoke, and each TrustEnroll that replaces the key of a member's
+     * administrator, possibly more than once. */
+    void (*found)(void *owner, const Kvd__Command__Command *command);
     void *owner;
 };
 

@@ -3,8 +3,8 @@
 #include "node/offline/restore_revoked.h"
 
 #include <stdlib.h>
-#include <string.h>
 
+#include "api/bytes.h"
 #include "kv/kv.h"
 #include "kv/trust/trust.h"
 #include "node/backup/backup_revocations.h"
@@ -15,7 +15,26 @@ struct dropper {
     struct state_facts *facts;
 };
 
-static void drop_key(void *owner, const uint8_t *id)
+static bool same_id(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return a.len == KEY_ID_SIZE && slice_eq(api_slice(a), api_slice(b));
+}
+
+static bool revokes(const Kvd__Command__Command *command, const Kvd__V1__ListedKey *key)
+{
+    if (command->request_case == KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL) {
+        return same_id(key->owner, command->trust_enroll->caller) &&
+               !same_id(key->id, command->trust_enroll->user_key);
+    }
+    for (size_t i = 0; i < command->trust_revoke->n_keys; i++) {
+        if (same_id(key->id, command->trust_revoke->keys[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void drop_keys(void *owner, const Kvd__Command__Command *command)
 {
     const struct dropper *with = owner;
     struct state_facts *facts = with->facts;
@@ -24,8 +43,9 @@ static void drop_key(void *owner, const uint8_t *id)
     facts->n_user_keys = 0;
     for (size_t i = 0; i < n; i++) {
         Kvd__V1__ListedKey *key = facts->user_keys[i];
+        const uint8_t *id = key->id.data;
 
-        if (memcmp(key->id.data, id, KEY_ID_SIZE) != 0) {
+        if (!revokes(command, key)) {
             facts->user_keys[facts->n_user_keys++] = key;
             continue;
         }
@@ -46,7 +66,7 @@ void restore_revoked_drop(struct restore_revoked *revoked, struct kv *kv,
                                               .timelines = &facts->timelines,
                                               .index = kv_applied_index(kv),
                                               .at_ms = facts->at_ms,
-                                              .found = drop_key,
+                                              .found = drop_keys,
                                               .owner = &dropper};
     char *warnings;
 

@@ -228,6 +228,22 @@ class Keys(Case):
         self.assertNotEqual(pathlib.Path(m1.credentials()["key"]).read_bytes(), key)
         m1.kvctl("put", "mark", "")
 
+    def test_an_administrator_key_that_a_login_replaced_stays_revoked(self) -> None:
+        m1 = self.start("login")
+        former = ["--%s=%s" % (name, shutil.copy(m1.credentials()[name], self.cluster.folder))
+                  for name in ("cert", "key")]
+        target = self.archive(m1)
+        m1.kvctl("put", "mark", "", *former)
+        m1.kvctl("login", "--trust-dir", m1.trust_dir)
+        m1.kvctl("put", "mark", "")
+        eventually("it is archived", lambda: is_archived(m1, target + 2))
+
+        output = self.recover(m1, m1.backup_dir, "--rev", str(target))
+
+        m1.kvctl("put", "mark", "")
+        self.assertNotEqual(m1.kvctl("put", "mark", "", *former, check=False).returncode, 0)
+        self.assertEqual(self.dropped(output), ["root"])
+
     def test_archives_that_cannot_be_read_give_a_warning(self) -> None:
         m1 = self.start("unreadable")
         self.log_in("stolen")
