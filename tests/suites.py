@@ -43,6 +43,7 @@ MICROSECOND_RELEASE = "643fac5d"  # 0.3.0; some drills begin with a cluster that
 UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
 BEFORE_EARLY_COMMIT = "93147cc2"  # 0.6.0
 BEFORE_STOP_RECORDS = "93147cc2"
+BEFORE_CLOSED_LEASES = "93147cc2"
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -457,12 +458,11 @@ def compatibility(effort):
         found.append(script("compat/libkvd-" + commit, "tests/lib/test_libkvd.py", 300,
                             variables={"RELEASED": tree}, needs=needs))
     last = released()[-1]
-    found.append(script("compat/early_commit", "tests/compat/test_early_commit.py", 600,
-                        variables={"RELEASED": path("build/released", BEFORE_EARLY_COMMIT)},
-                        needs=["released-" + BEFORE_EARLY_COMMIT]))
-    found.append(script("compat/reports", "tests/compat/test_reports.py", 300,
-                        variables={"RELEASED": path("build/released", BEFORE_STOP_RECORDS)},
-                        needs=["released-" + BEFORE_STOP_RECORDS]))
+    for name, commit in (("early_commit", BEFORE_EARLY_COMMIT), ("reports", BEFORE_STOP_RECORDS),
+                         ("user_leases", BEFORE_CLOSED_LEASES)):
+        found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, 600,
+                            variables={"RELEASED": path("build/released", commit)},
+                            needs=["released-" + commit]))
     found.append(script("compat/command_lines", "tests/compat/test_command_lines.py", 1200,
                         variables={"RELEASED": path("build/released", last), "LONG": LONG[effort]},
                         needs=["released-" + last]))

@@ -104,7 +104,7 @@ const struct command command_user_add = {
 };
 
 /* Behind a change that keeps the user from making new ones. ERR_UNSUPPORTED: the server
- * has only what etcd has, where they stay. */
+ * cannot end them all, which is harmless only if the user can no longer renew them. */
 static int end_leases(struct session *session, const char *name, int64_t revision,
                       struct err *err)
 {
@@ -114,7 +114,7 @@ static int end_leases(struct session *session, const char *name, int64_t revisio
                ? 0
                : err_prefix(
                      err, rc,
-                     "%s is locked out, but the user's leases remain until they expire",
+                     "the change is made, but leases of %s remain until they expire",
                      name);
 }
 

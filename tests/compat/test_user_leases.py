@@ -1,0 +1,38 @@
+#!/usr/bin/python3
+"""Today's kvctl ends a user's leases on the release that RELEASED names, which cannot close one."""
+
+import unittest
+
+from managed_versions import VersionedManagedCluster, kvctl_of  # imports support
+import report
+from cluster import SERVER
+from support.app_cluster import UserApi
+from support.managed import run
+from versions import released_server
+
+
+class UserLeases(unittest.TestCase):
+    def test_a_command_fails_if_it_leaves_a_lease_that_the_user_can_renew(self):
+        cluster = self.enterContext(
+            VersionedManagedCluster("old-leases", size=1, server=released_server()))
+        cluster.start_and_wait().add_writer("app")
+        (member,) = cluster.members
+
+        def user(*words):
+            return run([kvctl_of(SERVER), "user", *words], member.environment, False, "secret\n")
+
+        passwd = ("passwd", "app", "--revoke-leases", "--interactive=false")
+        self.assertEqual(user(*passwd).returncode, 0)
+        with UserApi(member.endpoint, cluster.login("app")) as api:
+            lease = api.call("etcdserverpb.Lease/LeaseGrant", TTL=3600).ID
+            api.call("kvd.v1.Lock/Acquire", name=b"app/lock", lease=lease, hold="h")
+
+        result = user(*passwd)
+        self.assertEqual(result.returncode, 1, result.stderr)
+        self.assertIn("can still be renewed", result.stderr)
+        self.assertEqual(user("delete", "app").returncode, 0)
+        self.assertEqual([one.lease for one in member.client.prefix(b"app/").kvs], [lease])
+
+
+if __name__ == "__main__":
+    report.main()
