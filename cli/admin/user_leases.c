@@ -246,8 +246,7 @@ int user_leases_end(struct session *session, const char *user, int64_t revision,
     }
     report_totals(&ending);
     if (rc == 0 && ending.cannot_close && ending.locks_remain) {
-        rc = err_set(err, ERR_UNSUPPORTED,
-                     "those with locks can still be renewed");
+        rc = err_set(err, ERR_UNSUPPORTED, "those with locks can still be renewed");
     }
     for (size_t i = 0; i < ending.n_keys; i++) {
         free(ending.keys[i].lock);

@@ -110,12 +110,11 @@ static int end_leases(struct session *session, const char *name, int64_t revisio
 {
     int rc = user_leases_end(session, name, revision, err);
 
-    return rc == 0
-               ? 0
-               : err_prefix(
-                     err, rc,
-                     "the change is made, but leases of %s remain until they expire",
-                     name);
+    return rc == 0 ? 0
+                   : err_prefix(
+                         err, rc,
+                         "the change is made, but leases of %s remain until they expire",
+                         name);
 }
 
 static enum exit_code run_delete(struct session *session, const void *values,

@@ -8,10 +8,12 @@
 #include "api/cluster_version.h"
 #include "cli/command.h"
 #include "cli/errors.h"
+#include "cli/lib/socket.h"
 #include "cli/mirror/advance_revision.h"
 #include "cli/mirror/alarm.h"
 #include "cli/mirror/check.h"
 #include "cli/mirror/lag.h"
+#include "cli/mirror/late_deletes.h"
 #include "cli/mirror/standby.h"
 #include "cli/mirror/state.h"
 #include "cli/mirror/way_back.h"
@@ -23,6 +25,7 @@
 #define START_MS    3000
 #define COPY_MS     5000
 #define SETTLE_MS   60000 /* for the mirror to react */
+#define FAILOVER_MS 30000 /* the same without the source */
 #define COMPARE_MAX 30
 #define NO_MIRROR                                                                        \
     "no mirror is running from this source to this target: start kvctl mirror with the " \
@@ -350,6 +353,25 @@ static int check_lost(struct mirror *m, struct err *err)
                      "or add --force if no client can use the source");
 }
 
+/* Only a running mirror knows the original TTLs. If it does not react, the leases keep
+ * their extended one; once it has begun, their keys are detached, so it must finish. */
+static int wait_for_own_ttl(struct mirror *m, struct err *err)
+{
+    int64_t until_ms = clock_ms() + FAILOVER_MS;
+    bool runs;
+    int rc = find_mirror(m, &runs, err);
+
+    rc = rc == 0 && runs ? set_stage(m, CUTOVER_LEASES, err) : rc;
+    while (rc == 0 && runs && !m->mark.own_ttl &&
+           (clock_ms() < until_ms ||
+            (m->mark.state == MARK_COPYING && m->mark_revision > m->cutover_revision))) {
+        rc = mirror_wait(m, POLL_MS);
+        rc = rc == 0 ? find_mirror(m, &runs, err) : rc;
+        rc = rc == 0 ? state_read(m, err) : rc;
+    }
+    return rc;
+}
+
 enum exit_code cutover_without_source(struct mirror *m, struct err *err)
 {
     int rc = state_read(m, err);
@@ -360,11 +382,12 @@ enum exit_code cutover_without_source(struct mirror *m, struct err *err)
     if (rc == 0 && m->cutover.stage != CUTOVER_DONE) {
         rc = check_lost(m, err);
         rc = rc == 0 ? advance_without_source(m, err) : rc;
+        m->from.cluster = m->mark.source;
+        rc = rc == 0 ? wait_for_own_ttl(m, err) : rc;
     }
     if (rc != 0) {
         return end(m, rc, err);
     }
-    m->from.cluster = m->mark.source;
     m->cutover.source_revision = m->mark.revision;
     m->cutover.revision = m->to.revision;
     rc = promote(m, err);
@@ -398,6 +421,29 @@ static int check_unwritten(struct mirror *m, struct err *err)
             key);
     }
     free(key);
+    return rc;
+}
+
+/* Otherwise both clusters would be standbys, or two mirrors would feed each other. */
+static int check_not_reversed(struct mirror *m, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const Mvccpb__KeyValue *running = NULL;
+    bool is_standby = false;
+    bool began;
+    int rc = source_mirrors_target(m, m->cutover.source_revision, &began, err);
+
+    if (rc == 0 && began) {
+        rc = side_get(&m->from, scope_own(OWN_RUNNING, m->scope.from, &arena), &arena,
+                      &running, err);
+        rc = rc == 0 ? standby_is_active(&m->from, &is_standby, err) : rc;
+    }
+    if (rc == 0 && (running != NULL || is_standby)) {
+        rc = mirror_refuse(m, err,
+                           "the source has become the target of a mirror in the opposite "
+                           "direction; to return to it, cut that mirror over");
+    }
+    arena_close(&arena);
     return rc;
 }
 
@@ -474,6 +520,7 @@ enum exit_code cutover_undo(struct mirror *m, struct err *err)
         return EXIT_OK;
     }
     rc = rc == 0 ? check_unwritten(m, err) : rc;
+    rc = rc == 0 && m->cutover.stage == CUTOVER_DONE ? check_not_reversed(m, err) : rc;
     rc = rc == 0 && m->cutover.alarm != 0 ? check_alarm_unshared(m, err) : rc;
     rc = rc == 0 ? undo(m, err) : rc;
     if (rc == 0) {
@@ -481,9 +528,10 @@ enum exit_code cutover_undo(struct mirror *m, struct err *err)
 
         m->cutover.stage = CUTOVER_NONE;
         alarm_is_active(&m->from, 0, &is_frozen, &(struct err){0});
-        puts(is_frozen ? "Mirroring resumes. The source still rejects puts, because of "
-                         "another cutover or a NOSPACE alarm."
-                       : "The source accepts writes again, and mirroring resumes.");
+        puts(is_frozen ? "The source still rejects puts, because of another cutover or a "
+                         "NOSPACE alarm."
+                       : "The source accepts writes again.");
+        puts("If the mirror has exited since the cutover, start it again.");
     }
     return end(m, rc, err);
 }

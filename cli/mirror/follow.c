@@ -20,7 +20,6 @@ struct follow {
     int64_t revision;       /* last revision in the batch */
     struct change *changes; /* of one revision */
     size_t capacity;
-    bool disconnected;
     int64_t save_ms;    /* when the position is next saved while idle */
     struct arena arena; /* holds their keys */
 };
@@ -173,7 +172,7 @@ static int save_idle_position(struct follow *f, struct err *err)
 
 static int on_watch_update(struct follow *f, const struct kvd_news *news, struct err *err)
 {
-    if (f->disconnected && news->kind != KVD_NEWS_DISCONNECTED) {
+    if (f->m->report.disconnected && news->kind != KVD_NEWS_DISCONNECTED) {
         return err_set(err, ERR_STALE, "reconnected to the source");
     }
     switch (news->kind) {
@@ -184,7 +183,7 @@ static int on_watch_update(struct follow *f, const struct kvd_news *news, struct
     case KVD_NEWS_DISCONNECTED:
         side_fail(&f->m->from, news->error.code, &news->error, err);
         report_failure(&f->m->report, err, "retrying");
-        f->disconnected = true;
+        f->m->report.disconnected = true;
         return 0;
     case KVD_NEWS_RESUMED:
         return err_set(err, ERR_STALE, "reconnected to the source");
@@ -210,7 +209,8 @@ static int loop(struct follow *f, struct err *err)
             rc = on_watch_update(f, news, err);
         } else if (taken == KVD_TIMEOUT) {
             rc = flush(f, err);
-            if (rc == 0 && !f->disconnected) { /* the source would have reported more */
+            /* A connected source would have reported more. */
+            if (rc == 0 && !f->m->report.disconnected) {
                 f->m->report.caught_up_ms = clock_ms();
                 f->m->report.revision = f->m->report.source_revision;
                 rc = save_idle_position(f, err);
@@ -239,6 +239,7 @@ int follow_run(struct mirror *m, struct err *err)
         return side_fail(&m->from, rc, &why, err);
     }
     m->report.phase = PHASE_FOLLOWING;
+    m->report.disconnected = false;
     m->report.revision = m->mark.revision;
     m->report.source_revision = m->from.revision;
     mirror_batch_open(&f.batch);

@@ -385,6 +385,9 @@ int mirror_leases_mark_intact(struct mirror *m, struct err *err)
     if (rc != 0) {
         return side_fail(&m->to, rc, &why, err);
     }
+    if (m->leases.intact != 0) { /* after a failure, it expires */
+        kvd_lease_revoke(m->to.kvd, m->leases.intact, NULL);
+    }
     m->leases.intact = options.lease;
     m->leases.intact_renewed_ms = clock_ms();
     return 0;

@@ -201,18 +201,17 @@ static int claim(struct mirror *m, struct err *err)
                : rc;
 }
 
-/* Gives the leases the TTL that the cutover stage requires, and records that. */
-static int settle_leases(struct mirror *m, struct err *err)
+/* Gives the leases the TTL that the cutover stage requires, and records that with the
+ * source's timeline. */
+static int settle_leases(struct mirror *m, uint64_t timeline, struct err *err)
 {
     bool own_ttl = m->cutover.stage != CUTOVER_NONE;
     struct mark mark;
-    int rc = mirror_leases_scan(m, err);
+    int rc = mirror_leases_regrant(m, err);
 
-    rc = rc == 0 ? mirror_leases_regrant(m, err) : rc;
-    if (rc == 0 &&
-        (m->mark.own_ttl != own_ttl || m->mark.timeline != mirror_timeline(m))) {
+    if (rc == 0 && (m->mark.own_ttl != own_ttl || m->mark.timeline != timeline)) {
         mark = m->mark;
-        mark.timeline = mirror_timeline(m);
+        mark.timeline = timeline;
         mark.own_ttl = own_ttl;
         rc = state_save(m, &mark, err);
     }
@@ -235,9 +234,8 @@ static int finish_promotion(struct mirror *m, struct err *err)
     return rc == 0 ? lag_remove(&m->to, err) : rc;
 }
 
-/* Handles an unreachable source. If the target was promoted without it, restores the
- * original TTL of the known leases, so that the locks of lost clients expire, and
- * exits. */
+/* Handles an unreachable source. A failover waits until the known leases have their
+ * original TTL, so that the locks of lost clients expire. The mirror then exits. */
 static int handle_lost_source(struct mirror *m, int failure, struct err *err)
 {
     struct err other;
@@ -246,11 +244,16 @@ static int handle_lost_source(struct mirror *m, int failure, struct err *err)
         return failure;
     }
     lag_read(m);
+    if (m->cutover.stage == CUTOVER_LEASES && !m->mark.own_ttl && state_is_claimed(m)) {
+        int rc = settle_leases(m, m->mark.timeline, err);
+
+        return rc != 0 ? rc
+                       : err_set(err, ERR_STALE, "the leases have their original TTL");
+    }
     if (m->cutover.stage != CUTOVER_DONE) {
         return failure;
     }
     failure = finish_promotion(m, err);
-    failure = failure == 0 ? mirror_leases_regrant(m, err) : failure;
     if (failure == 0) {
         report_print(&m->report,
                      "The source is lost and the target is now the primary cluster; the "
@@ -295,7 +298,8 @@ static int replicate(struct mirror *m, struct err *err)
         m->report.caught_up_ms = began_ms;
         return lag_record(m, err);
     }
-    rc = rc == 0 ? settle_leases(m, err) : rc;
+    rc = rc == 0 ? mirror_leases_scan(m, err) : rc;
+    rc = rc == 0 ? settle_leases(m, mirror_timeline(m), err) : rc;
     return rc == 0 ? follow_run(m, err) : rc;
 }
 

@@ -4,7 +4,10 @@
  * A lease's TTL cannot change, so the lease is granted again under the same ID while its
  * keys are detached. The keys are not deleted, which preserves their create revisions and
  * thus their positions in wait queues. An interruption leaves MARK_COPYING, and the next
- * start repairs the target. */
+ * start repairs the target.
+ *
+ * This must end before the target opens to clients: a detached key holds no lock, and
+ * attaching a key would replace the lease that a client has given it. */
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -146,7 +146,7 @@ char *report_metrics(const struct report *report)
 {
     const struct metric metrics[] = {
         {"up", "gauge", "1 while the mirror is following the source, otherwise 0.",
-         report->phase == PHASE_FOLLOWING},
+         report->phase == PHASE_FOLLOWING && !report->disconnected},
         {"diverged", "gauge",
          "1 if the mirror stopped because the source has another history, otherwise 0.",
          report->diverged},

@@ -23,6 +23,7 @@ enum report_phase {
 struct report {
     const char *metrics_file; /* or NULL */
     enum report_phase phase;
+    bool disconnected; /* in PHASE_FOLLOWING: the watch has lost the source */
     const struct timelines *timelines; /* of the source; may be NULL */
     int64_t source_revision;
     int64_t revision;     /* source revision applied at the target */

@@ -18,8 +18,8 @@ struct backup_revocations {
     const struct timelines *timelines;
     uint64_t index;
     int64_t at_ms;
-    /* Called for each TrustRevoke, and each TrustEnroll that replaces the key of a member's
-     * administrator, possibly more than once. */
+    /* Called for each TrustRevoke, and each TrustEnroll that replaces the key of a
+     * member's administrator, possibly more than once. */
     void (*found)(void *owner, const Kvd__Command__Command *command);
     void *owner;
 };

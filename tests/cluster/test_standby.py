@@ -19,6 +19,7 @@ from support.process import Running
 
 FORTH = "--from-context", "a", "--context", "b"
 BACK = "--from-context", "b", "--context", "a"
+INTACT = b"_kvd/mirror/intact/"
 STANDBY = "read-only because it is a standby"
 
 
@@ -152,6 +153,46 @@ class TwoSites(unittest.TestCase):
         self.assertEqual(self.writable(), "b")
         self.assertIn("no longer read-only", self.must("--context", "a", "reopen", "--yes"))
         self.assertEqual(self.writable(), "ab")
+
+    def test_a_mirror_changes_no_key_once_the_standby_has_opened(self) -> None:
+        path = pathlib.Path(self.operator.dir, "mirror.prom")
+        lease = self.must("--context", "app-a", "lease", "grant", "300").split()[1]
+        self.a.kvctl("put", "/app/lock/" + lease.lstrip("0"), "", "--lease", lease)
+        mirror = self.start("mirror", *FORTH, "--standby", "--metrics-file", str(path))
+        intact = eventually("it follows", lambda: self.b.client.get(INTACT).lease, SECONDS)
+        self.a.kill()
+        self.sites["a"].start_and_wait()
+        eventually("a reconnection leaves no lease behind", lambda: "%x" % intact not in
+                   self.must("--context", "b", "lease", "list"), SECONDS)
+        for up in 1, 0:
+            eventually("the metric is %d" % up, lambda: metric(
+                path.read_text(encoding="ascii"), "kvd_mirror_up") == up, SECONDS)
+            self.a.kill()
+
+        self.must("mirror", "cutover", "--source-lost", *FORTH)
+
+        self.assertEqual(self.operator.kvctl("--context", "app-b", "lock", "--try", "/app/lock",
+                                             "--", "true", check=False).returncode, 121)
+        self.assertEqual(mirror.wait(SECONDS), 0)
+        (hold,) = self.b.client.prefix(b"/app/lock/").kvs
+        self.assertLess(hold.mod_revision, self.b.client.get(b"_kvd/mirror/cutover/").mod_revision)
+        self.assertIn("TTL(300s)", self.must("--context", "b", "lease", "timetolive", lease))
+
+    def test_no_undo_beside_a_mirror_in_the_opposite_direction(self) -> None:
+        mirror = self.start("mirror", *FORTH, "--standby")
+        mirror.wait_error("The target has all")
+        self.must("mirror", "cutover", *FORTH)
+        self.assertEqual(mirror.wait(SECONDS), 0)
+        back = self.start("mirror", *BACK)
+        eventually("it follows", lambda: self.a.client.get(INTACT), SECONDS)
+        self.assertIn("cut that mirror over", self.refused("mirror", "cutover", *FORTH, "--undo"))
+        self.assertEqual(back.interrupt(), 0)
+        self.must("mirror", *BACK, "--standby", "--once")
+        self.assertIn("cut that mirror over", self.refused("mirror", "cutover", *FORTH, "--undo"))
+        self.assertEqual(self.writable(), "b")
+        self.start("mirror", *BACK, "--standby").wait_error("source revision")
+        self.must("mirror", "cutover", *BACK)
+        self.assertEqual(self.writable(), "a")
 
     def test_the_lag_is_that_of_the_standby(self) -> None:
         path = pathlib.Path(self.operator.dir, "mirror.prom")
