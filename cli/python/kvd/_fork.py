@@ -100,7 +100,8 @@ def _in_child() -> None:
     global _obstacle, _settled
     if _clusters or _activities:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object([*_clusters, *_activities, *renewers]))
-    if threading.get_ident() not in _pauses:  # forked in C
+    forked_in_c = threading.get_ident() not in _pauses
+    if forked_in_c:
         _settled = _last_activity
     renewers.clear()
     _pauses.clear()
@@ -108,6 +109,9 @@ def _in_child() -> None:
         _obstacle = "after its parent had used kvd.aio"
     elif _activities or _settled != _last_activity:
         _obstacle = "while its parent had a call, lock, registration or watch in progress"
+    elif not forked_in_c:  # the child has its own poller, whose descriptors a daemon would close
+        while _idle_channels:
+            _idle_channels.popitem()[1].close()
 
 
 os.register_at_fork(before=_before_fork, after_in_parent=_in_parent)

@@ -74,6 +74,21 @@ def test_children_of_a_parent_with_a_closed_client_work_at_the_same_time(run, fo
     """, children=3)
 
 
+def test_a_daemon_keeps_its_descriptors_after_its_parent_has_closed_its_client(run):
+    run("""
+        def daemon():
+            os.closerange(3, 100)
+            files = [os.open(os.devnull, os.O_WRONLY) for _ in range(20)]
+            def worker():
+                assert {os.readlink(f"/proc/self/fd/{fd}") for fd in files} == {os.devnull}
+            start(worker)
+            os.wait()
+        with client:
+            client.get("key")
+        start(daemon)
+    """, children=2)
+
+
 def test_a_fork_in_c_beside_a_watch_is_an_error_in_the_child_only(run):
     run("""
         def child():
