@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/status.h"
 #include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -81,6 +82,45 @@ static int read_ages(struct hosts *hosts, struct client *client, enum ages ages,
         }
     }
     return rc;
+}
+
+/* Returns the revision that the latest recovery kept, or 0. Its rank is the time at which
+ * it began a timeline. */
+static int64_t recovered_revision(const Kvd__V1__ListTimelinesResponse *res)
+{
+    size_t n =
+        res->succession != NULL && res->timelines != NULL ? res->timelines->n_items : 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (res->timelines->items[i]->wall_ms == res->succession->rank) {
+            return res->timelines->items[i]->revision;
+        }
+    }
+    return 0;
+}
+
+/* A recovery brings back earlier reports with fresh leases. A live host replaces its own,
+ * and an absent one becomes unreachable. etcd has no timelines. */
+static int mark_recovered_reports(struct hosts *hosts, struct client *client,
+                                  struct err *err)
+{
+    Kvd__V1__ListTimelinesRequest request = KVD__V1__LIST_TIMELINES_REQUEST__INIT;
+    const Kvd__V1__ListTimelinesResponse *res;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    int rc =
+        client_call(client, &client_list_timelines, &request.base, &arena, &res, err);
+    int64_t recovered = rc == 0 ? recovered_revision(res) : 0;
+
+    for (size_t i = 0; i < hosts->n; i++) {
+        struct host_info *info = &hosts->items[i];
+
+        if (info->connected && info->confirms && info->rev <= recovered &&
+            info->why.len == 0) {
+            info->why = slice_str("it has not reported since the cluster was recovered");
+        }
+    }
+    arena_close(&arena);
+    return rc == ERR_REFUSED && client_status_code(client) == GRPC_UNIMPLEMENTED ? 0 : rc;
 }
 
 /* Gives the records of stops their leases, by name, and drops those that have expired. */
@@ -173,6 +213,7 @@ static int read_all(struct hosts *hosts, struct client *client, const char *pref
     rc = release_pointers_read(&hosts->pointers, client, prefix, 0, arena, err);
     rc = rc == 0 ? read_reports(hosts, client, arena, err) : rc;
     rc = rc == 0 ? read_ages(hosts, client, ages, err) : rc;
+    rc = rc == 0 && ages == AGES_ALL ? mark_recovered_reports(hosts, client, err) : rc;
     if (rc != 0) {
         hosts_free(hosts);
     }

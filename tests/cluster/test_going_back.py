@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A restore of an earlier state revives no lock and no revoked key, and names later backups."""
+"""A restore of an earlier state revives no lock, revoked key or host, and names later backups."""
 
 import glob
 import os
@@ -9,7 +9,7 @@ import shutil
 import unittest
 from typing import Any
 
-import secure  # noqa: F401 (before grpc is loaded)
+import secure  # before grpc is loaded
 import report
 from api import Api
 from client import Failed
@@ -18,6 +18,7 @@ from support.app_cluster import UserApi, api_of
 from support.archive import folder_of, reaches, restore, schedule, shown
 from support.managed import SECONDS, ManagedCluster, ManagedMember, User, run
 from support.managed_runbook import is_archived
+from support.process import Running
 from support.supervised import Deployment
 
 LONG_TTL = 3600
@@ -262,6 +263,31 @@ class Keys(Case):
             warnings = re.findall("repeat any kvctl cert revoke from 2.* to 2.*", output)
             self.assertEqual([cause in line for line in warnings], [True] if cause else [], output)
             self.assertEqual(self.dropped(output), [] if cause else ["stolen"])
+
+
+class Hosts(Case):
+    def test_a_restored_report_counts_only_when_its_host_repeats_it(self) -> None:
+        m1 = self.start("hosts")
+        files = pathlib.Path(self.cluster.folder, "files")
+        files.mkdir()
+        (files / "port").write_text("1", encoding="ascii")
+        publish = "import", str(files), "--prefix", "/web", "--release-id", "v1"
+        m1.kvctl(*publish)
+        _, absent = (self.enterContext(Running(
+            [secure.KVCTL, "reload", "--prefix", "/web", "--name", name, "--into", "%s-%s" % (files, name),
+             "--each", "--", "true"], m1.environment)) for name in ("live", "absent"))
+        eventually("both run it", lambda: "2 of 2" in m1.kvctl(*publish, "--wait", "20s").stdout)
+        target = self.archive(m1)
+        absent.stop()
+
+        self.recover(m1, m1.backup_dir, "--rev", str(target))
+
+        eventually("only the absent host is named", lambda: re.findall(
+            r"(?m)^(\w+) .*since the cluster was recovered",
+            m1.kvctl("release", "status", "/web", check=False).stdout) == ["absent"])
+        self.assertEqual(m1.kvctl(*publish, "--wait", "1s", check=False).returncode, 8)
+        m1.kvctl("del", "/web.hosts/absent")
+        m1.kvctl(*publish, "--wait", "20s")
 
 
 class LaterBackups(Case):
