@@ -24,6 +24,7 @@
 #include "cli/setup/replacement.h"
 #include "cli/setup/standing.h"
 #include "node/backup/backup_folders.h"
+#include "node/pki/trust_dir.h"
 
 #define KEYS_SHOWN 10
 
@@ -100,6 +101,11 @@ static const char *describe_return(const struct recovery *r)
 {
     if (!r->is_staged) {
         return ""; /* the running survivor's data has not been read */
+    }
+    if (installation_has(r->in, r->in->trust_dir,
+                         installation_printf(r->in, TRUST_DROPPED_FORMAT,
+                                             (uint64_t)r->in->record.predecessor))) {
+        return ", or keep it stopped: the members of the earlier recovery do not yield";
     }
     return recovered_ca_proves_drop(r->in, &r->ca, &r->state)
                ? ". One that starts yields if it reaches this member"

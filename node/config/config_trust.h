@@ -12,6 +12,7 @@
 #define TRUST_PROPOSED_CA_KEY "proposed-ca.key"
 #define TRUST_CA_CERT         "ca.crt"
 #define TRUST_FILE            "trust"
+#define TRUST_DROPPED_FORMAT  "dropped-%016" PRIx64 /* of the cluster that it has left */
 
 /* Fills in the default of --trust-dir. If that directory has a trust file, its files
  * replace those of the TLS options. */

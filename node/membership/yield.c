@@ -12,14 +12,14 @@
 #include "base/injected.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "node/config/config_trust.h"
 #include "node/datadir/atomic_file.h"
 #include "node/node_parts.h"
 
-#define DROPPED_FORMAT "dropped-%016" PRIx64
-#define OUTLIVED_FILE  "outlived"
-#define NAME_SIZE      32
-#define RETRY_MS       1000
-#define LOG_MS         60000
+#define OUTLIVED_FILE "outlived"
+#define NAME_SIZE     32
+#define RETRY_MS      1000
+#define LOG_MS        60000
 
 struct yield_job {
     struct env_job job;
@@ -68,7 +68,7 @@ static void save(struct node *node)
     work->job = (struct env_job){.run = write_file, .done = on_written};
     work->node = node;
     if (yield->has_yielded) {
-        snprintf(work->name, NAME_SIZE, DROPPED_FORMAT, node->members.cluster_id);
+        snprintf(work->name, NAME_SIZE, TRUST_DROPPED_FORMAT, node->members.cluster_id);
         snprintf(work->text, SMALLFILE_MAX, "%016" PRIx64 "\n", yield->successor);
     } else {
         snprintf(work->name, NAME_SIZE, OUTLIVED_FILE);
@@ -215,7 +215,7 @@ int yield_open(struct node *node, struct err *err)
     if (node->trust.peers == NULL) {
         return 0;
     }
-    snprintf(name, sizeof(name), DROPPED_FORMAT, node->members.cluster_id);
+    snprintf(name, sizeof(name), TRUST_DROPPED_FORMAT, node->members.cluster_id);
     rc = atomic_file_read(node->env->disk, node->config->trust_dir, name, text, err);
     if (rc == 0) {
         withdraw(node, strtoull(text, NULL, 16));

@@ -52,10 +52,11 @@ class Machines(unittest.TestCase):
             member.timeout = "30s"
         return self.cluster.members
 
-    def recover(self, member, *arguments):
+    def recover(self, member, *arguments, says=""):
         """Returns the tokens."""
         output = member.set_up("init", *arguments).stdout
         self.assertNotIn("test copy", output)
+        self.assertIn(says, output)
         self.cluster.start(member)
         self.cluster.wait_ready(member)
         return tokens_in(output)
@@ -126,7 +127,7 @@ class Machines(unittest.TestCase):
         self.assertEqual(output.count(", dropped by a recovery"), 2, output)
         best, other = (m2, m3) if "recover from is m2" in output else (m3, m2)
         stop(best)
-        tokens = self.recover(best, "--from-survivor")
+        tokens = self.recover(best, "--from-survivor", says="keep it stopped")
         self.assertEqual(app.kvctl("get", "later", "--print-value-only").stdout, "kept\n")
         self.assertGreater(best.client.put(b"next", b""), revision)
         self.join(other, tokens[0])
