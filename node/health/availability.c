@@ -105,5 +105,10 @@ bool availability_rejects(const struct call *call)
     if (call->method == RPC_Lease_LeaseKeepAlive && lagging) {
         return false;
     }
+    /* Its client can repeat the write on a member that is able to answer. */
+    if (status == API_LAGGING && call->command.request_id.len > 0 &&
+        (call->applied == NULL || call->proposing)) {
+        return true;
+    }
     return status != API_OK && (rpc_get(call->method)->flags & RPC_QUORUM) != 0;
 }

@@ -5,8 +5,9 @@
  * lagging when the leader has committed entries that it is not applying: at once if its
  * disk is full, and otherwise after three election timeouts without progress. In both
  * states, linearizable reads and the methods marked RPC_QUORUM fail with Unavailable,
- * including those that are already waiting. A lagging member also ends its watches; an
- * isolated one ends only those that require a leader, as etcd does. */
+ * including those that are already waiting. A lagging member also ends its watches, and
+ * the writes that have a request ID; an isolated one ends only those that require a
+ * leader, as etcd does. */
 #ifndef KVD_NODE_HEALTH_AVAILABILITY_H
 #define KVD_NODE_HEALTH_AVAILABILITY_H
 

@@ -1,6 +1,7 @@
 #include "node/health/availability.h"
 
 #include "health.pb-c.h"
+#include "history.pb-c.h"
 #include "node/pages/health.h"
 #include "tests/sim/world/sim_net.h"
 #include "tests/unit/node/lockers.h"
@@ -210,4 +211,28 @@ Test(availability, a_member_that_stops_applying_for_another_reason_ends_its_watc
     cr_assert_not(is_ready(follower));
     run_ms(500);
     assert_recovered(follower);
+}
+
+Test(availability, a_lagging_member_sends_writes_with_a_request_id_elsewhere)
+{
+    Kvd__V1__NewRequestIDRequest new_id = KVD__V1__NEW_REQUEST_IDREQUEST__INIT;
+    Etcdserverpb__PutRequest req = ETCDSERVERPB__PUT_REQUEST__INIT;
+    static const enum api_status ends[] = {API_TIMEOUT_CONNECTION_LOST, API_LAGGING};
+    char id[KV_REQUEST_ID_TEXT];
+
+    connect_to(other);
+    cr_assert_eq(ask("/kvd.v1.History/NewRequestID", &new_id,
+                     &kvd__v1__new_request_idresponse__descriptor),
+                 GRPC_OK);
+    snprintf(id, sizeof(id), "%s",
+             ((const Kvd__V1__NewRequestIDResponse *)answer_reply)->id);
+    req.key = bytes_of("k");
+    run_stalled_ms(follower, 10);
+    for (size_t i = 0; i < 2; i++) { /* before and after the member notices the lag */
+        locker_forget(&lockers[HOLDER]);
+        sim_rpc_set_request_id(&lockers[HOLDER].rpc, id);
+        sim_rpc_call(&lockers[HOLDER].rpc, "/etcdserverpb.KV/Put", &req.base, 60000);
+        run_stalled_ms(follower, i == 0 ? 3300 : PROMPT_MS);
+        assert_ended(HOLDER, ends[i]);
+    }
 }
