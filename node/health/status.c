@@ -2,6 +2,7 @@
  * while the member is still joining or loading its database. Declared in node/node.h. */
 #include <stdio.h>
 
+#include "base/minmax.h"
 #include "kv/standby.h"
 #include "node/health/voters.h"
 #include "node/node_parts.h"
@@ -52,8 +53,11 @@ void node_describe(const struct node *node, char text[NODE_TEXT_MAX])
 
 static void get_loading_health(struct node *node, struct health *out)
 {
+    struct disk *disk = node->env->disk;
+
     *out = (struct health){
         .no_state = true,
+        .disk_space = i64_max(disk->ops->space(disk, node->config->data_dir), 0),
         .quota_bytes = node->config->quota_bytes,
         .n_connections = conns_count(node->conns),
         .n_connections_max = conns_count_max(node->conns),

@@ -230,6 +230,7 @@ class Rejoin(RemedyTest):
         self.assertIn("vote is missing", forced)
         self.start(member, REJOIN)
         eventually("it waits", lambda: "join-waits" in member.log_text())
+        self.assertRegex(member.page("/metrics"), r"\nkvd_disk_free_bytes [1-9]")
         self.assertIn("waiting to join", kvctl.run([member], "doctor").stdout)
         member.terminate()
         self.assertEqual(files_of(member.data_dir), files)
