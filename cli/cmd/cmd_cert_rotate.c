@@ -261,8 +261,10 @@ static int start(struct rotation *r, struct err *err)
             "All members trust the new CA. Contexts pick it up when they are next used\n"
             "or renewed (kvctl cert renew). Restart applications that do not reload\n"
             "their TLS files, and then run: kvctl cert rotate-ca --finish\n"
-            "Always restart programs that use etcd's Go client: it reloads only its\n"
-            "certificate, so --finish cannot see that it lacks the new CA.\n",
+            "Always restart programs that use etcd's Go client without kvd's package: "
+            "it\n"
+            "reloads only its certificate, so --finish cannot see that it lacks the\n"
+            "new CA.\n",
             out);
         fflush(out);
         print_lagging(r, "These keys do not have the new CA yet:");

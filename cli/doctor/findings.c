@@ -79,8 +79,9 @@ static const struct {
                          "--quota-backend-bytes on each member" IN_CONFIG
                          ". If the alarm was "
                          "activated manually, run kvctl alarm disarm."},
-    [FINDING_DISK_FULL] = {"disk-full",
-                           "Free space on the disk that holds the member's --data-dir."},
+    [FINDING_DISK_FULL] =
+        {"disk-full",
+         "Free space or inodes on the disk that holds the member's --data-dir."},
     [FINDING_LAGGING] = {"member-lagging",
                          "Wait if the member is catching up; otherwise check its "
                          "connection to the leader and its server log. Clients can use "
