@@ -33,6 +33,9 @@ ALLOWED = {
     r"^kvctl release rollback /web extra: exit code 128, now 4$":
         "the second argument is now the ID of a release, which does not exist",
 }
+if os.environ.get("LONG"):
+    ALLOWED[r"^kvctl reload .* --pipe=.conf=cat -- cat live/app.conf: other keys$"] = \
+        "the report of a program that failed has gained the field failures"
 
 # The commands without a working case, and why.
 NOT_COVERED = {
