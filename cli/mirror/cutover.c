@@ -266,17 +266,11 @@ static int delete_record(struct mirror *m, struct err *err)
     return rc != 0 ? side_fail(&m->to, rc, &why, err) : 0;
 }
 
-/* A failure before the source was frozen leaves no trace. After that the source stays
- * frozen, and the error says so. */
+/* After a failure, a frozen source stays frozen, and the error says so. */
 static enum exit_code end(struct mirror *m, int rc, struct err *err)
 {
-    struct err other;
-
     if (rc == 0) {
         return EXIT_OK;
-    }
-    if (m->cutover.stage == CUTOVER_LEASES) {
-        delete_record(m, &other);
     }
     if (rc == ERR_CANCELED) {
         err_set(err, rc, "interrupted");
@@ -332,6 +326,9 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
                      (unsigned long long)check.different);
     }
     rc = rc == 0 ? take_over(m, &check, err) : rc;
+    if (rc != 0 && m->cutover.stage == CUTOVER_LEASES) { /* the source is unchanged */
+        delete_record(m, &(struct err){0});
+    }
     return end(m, rc, err);
 }
 
@@ -354,14 +351,18 @@ static int check_lost(struct mirror *m, struct err *err)
 }
 
 /* Only a running mirror knows the original TTLs. If it does not react, the leases keep
- * their extended one; once it has begun, their keys are detached, so it must finish. */
+ * their extended one; once it has begun, their keys are detached, so it must finish.
+ * Changing the record would stop it, so a failure leaves the record in place. */
 static int wait_for_own_ttl(struct mirror *m, struct err *err)
 {
     int64_t until_ms = clock_ms() + FAILOVER_MS;
     bool runs;
     int rc = find_mirror(m, &runs, err);
 
-    rc = rc == 0 && runs ? set_stage(m, CUTOVER_LEASES, err) : rc;
+    if (rc == 0 && runs) {
+        report_print(&m->report, "Waiting for the mirror to restore the leases' TTLs.");
+        rc = set_stage(m, CUTOVER_LEASES, err);
+    }
     while (rc == 0 && runs && !m->mark.own_ttl &&
            (clock_ms() < until_ms ||
             (m->mark.state == MARK_COPYING && m->mark_revision > m->cutover_revision))) {

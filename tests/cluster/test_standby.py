@@ -6,6 +6,7 @@ import math
 import pathlib
 import re
 import shlex
+import signal
 import socket
 import unittest
 from typing import Callable
@@ -19,6 +20,7 @@ from support.process import Running
 
 FORTH = "--from-context", "a", "--context", "b"
 BACK = "--from-context", "b", "--context", "a"
+CUTOVER = b"_kvd/mirror/cutover/"
 INTACT = b"_kvd/mirror/intact/"
 STANDBY = "read-only because it is a standby"
 
@@ -103,12 +105,12 @@ class TwoSites(unittest.TestCase):
         self.assertEqual(self.writable(), "b")
         mirror.stop()
         # What a mirror sees if it read the record just before the cutover opened the target.
-        done = self.b.client.get(b"_kvd/mirror/cutover/").value
+        done = self.b.client.get(CUTOVER).value
         self.assertIn(b'"done"', done)
-        self.b.client.put(b"_kvd/mirror/cutover/", done.replace(b'"done"', b'"frozen"'))
+        self.b.client.put(CUTOVER, done.replace(b'"done"', b'"frozen"'))
         self.must("mirror", *FORTH, "--standby", "--once")
         self.assertEqual(self.writable(), "b")
-        self.b.client.put(b"_kvd/mirror/cutover/", done)
+        self.b.client.put(CUTOVER, done)
         self.must("mirror", "cutover", *FORTH, "--undo")
         self.assertEqual(self.writable(), "a")
         mirror = self.start("mirror", *FORTH)
@@ -168,6 +170,12 @@ class TwoSites(unittest.TestCase):
             eventually("the metric is %d" % up, lambda: metric(
                 path.read_text(encoding="ascii"), "kvd_mirror_up") == up, SECONDS)
             self.a.kill()
+        mirror.process.send_signal(signal.SIGSTOP)
+        first = self.start("mirror", "cutover", "--source-lost", *FORTH)
+        record = eventually("it waits", lambda: self.b.client.get(CUTOVER), SECONDS)
+        self.assertNotEqual(first.interrupt(), 0)
+        mirror.process.send_signal(signal.SIGCONT)
+        self.assertEqual((self.b.client.get(CUTOVER), self.writable()), (record, ""))
 
         self.must("mirror", "cutover", "--source-lost", *FORTH)
 
@@ -175,7 +183,7 @@ class TwoSites(unittest.TestCase):
                                              "--", "true", check=False).returncode, 121)
         self.assertEqual(mirror.wait(SECONDS), 0)
         (hold,) = self.b.client.prefix(b"/app/lock/").kvs
-        self.assertLess(hold.mod_revision, self.b.client.get(b"_kvd/mirror/cutover/").mod_revision)
+        self.assertLess(hold.mod_revision, self.b.client.get(CUTOVER).mod_revision)
         self.assertIn("TTL(300s)", self.must("--context", "b", "lease", "timetolive", lease))
 
     def test_no_undo_beside_a_mirror_in_the_opposite_direction(self) -> None:
