@@ -122,6 +122,8 @@ def _keep_grpc_initialized() -> None:
     """When its last channel closes, gRPC shuts down and no longer handles forks. Before 1.56 it
     leaves its poller open, so all children would share it. This channel never connects."""
     version = tuple(map(int, grpc.__version__.split(".")[:2]))
+    if os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("0", "f", "false", "n", "no"):
+        return  # gRPC handles no fork anyway, so a child could not close the channel
     if version < (1, 56) and os.getpid() not in _idle_channels and not under_gevent():
         _idle_channels[os.getpid()] = grpc.insecure_channel("unix:" + os.devnull)
 

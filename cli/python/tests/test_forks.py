@@ -89,6 +89,19 @@ def test_a_daemon_keeps_its_descriptors_after_its_parent_has_closed_its_client(r
     """, children=2)
 
 
+def test_a_fork_works_without_the_fork_support_of_grpc(run, monkeypatch):
+    monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")
+    run("""
+        with client:
+            client.get("key")
+        if (pid := os.fork()) == 0:
+            os._exit(0)
+        signal.signal(signal.SIGALRM, lambda *_: os.kill(pid, signal.SIGKILL))
+        signal.alarm(20)
+        assert os.wait() == (pid, 0)
+    """, children=0)
+
+
 def test_a_fork_in_c_beside_a_watch_is_an_error_in_the_child_only(run):
     run("""
         def child():
