@@ -120,7 +120,11 @@ static int mark_recovered_reports(struct hosts *hosts, struct client *client,
         }
     }
     arena_close(&arena);
-    return rc == ERR_REFUSED && client_status_code(client) == GRPC_UNIMPLEMENTED ? 0 : rc;
+    if (rc == ERR_REFUSED && client_status_code(client) == GRPC_UNIMPLEMENTED) {
+        *err = (struct err){0};
+        return 0;
+    }
+    return rc;
 }
 
 /* Gives the records of stops their leases, by name, and drops those that have expired. */

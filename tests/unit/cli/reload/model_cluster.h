@@ -258,6 +258,9 @@ static struct fake_lease *find_lease(int64_t id)
 static void *answer_publisher(const struct client_method *method, const void *message,
                               struct arena *arena)
 {
+    if (method == &client_list_timelines) {
+        return arena_zero(arena, sizeof(Kvd__V1__ListTimelinesResponse));
+    }
     if (method == &client_put) {
         const Etcdserverpb__PutRequest *request = message;
         Etcdserverpb__PutResponse *res = arena_zero(arena, sizeof(*res));
