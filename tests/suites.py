@@ -140,7 +140,7 @@ HANDING_OVER = ("chaos/delay", "chaos/long", "cluster/kills", "tsan/chaos")
 # Tests of cluster suites that run again with two threads, which must do the work.
 REPEATED_ON_THREADS = {
     "flow": ("Flow.test_stalled_readers_delay_only_themselves",
-             "Flow.test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection", "Shares"),
+             "Flow.test_stalled_streams_do_not_stop_the_small_calls_of_their_connection", "Shares"),
     "large_replies": ("LargeReplies.test_replies_over_tls_are_whole_and_abandoned_ones_are_freed",),
     "revocation": ("Certificates",),
     "listed_keys": ("ThreeMembers",),
