@@ -111,7 +111,8 @@ PLANT_FROM = {"hasty-yield": "29",
               "old-copy": "182", "ttl-restarts": "185", "sees-parts": "55", "watch-loses": "34",
               "stale-members": "200", "late-hello": "274", "late-refusal": "507",
               "vote-before-fsync": "270",
-              "apply-beyond-stored": "220", "offer-during-change": "90"}
+              "apply-beyond-stored": "220", "offer-during-change": "90",
+              "install-not-durable": "605"}
 
 # Suites that also run against the sanitizer build of the daemon.
 SANITIZED = {"check": ("cluster/restarts", "cluster/bad_input")}
