@@ -10,9 +10,11 @@ import re
 import shutil
 import subprocess
 import unittest
+import urllib.request
 from typing import Any, Callable, Dict, List, Set, Tuple
 
 import kvctl
+import ports
 import report
 from cluster import Cluster, Member, eventually, is_kvd
 from support.failpoints import Breakable
@@ -228,9 +230,11 @@ class Rejoin(RemedyTest):
         files = files_of(member.data_dir)
         forced = self.refusal(member, {**REJOIN, "--force-new-cluster": None})
         self.assertIn("vote is missing", forced)
-        self.start(member, REJOIN)
+        url = "http://127.0.0.1:%d" % ports.take()
+        self.start(member, {**REJOIN, "--listen-metrics-urls": url})
         eventually("it waits", lambda: "join-waits" in member.log_text())
-        self.assertRegex(member.page("/metrics"), r"\nkvd_disk_free_bytes [1-9]")
+        with urllib.request.urlopen(url + "/metrics", timeout=30) as page:
+            self.assertRegex(page.read(), b"\nkvd_disk_free_bytes [1-9]")
         self.assertIn("waiting to join", kvctl.run([member], "doctor").stdout)
         member.terminate()
         self.assertEqual(files_of(member.data_dir), files)
