@@ -10,13 +10,12 @@ import tempfile
 import time
 import unittest
 
-from versions import (BEFORE_VERSION_6, FIRST_RELEASE, FIXED_BUMP, RESTORES, SAMPLES,
-                      SampledCluster, describe, load_dump)
+from versions import (BEFORE_VERSION_6, BEFORE_VERSION_10, FIRST_RELEASE, FIXED_BUMP, RESTORES,
+                      SAMPLES, SampledCluster, describe, load_dump, sampled)
 import content
 import report
 from cluster import SERVER
 from kvctl import KVCTL
-from suites import released
 
 CLOSED_LEASE = "\n  closed True"
 
@@ -29,7 +28,7 @@ class Samples(unittest.TestCase):
         text = describe(commit, member.endpoint)
         with open(os.path.join(SAMPLES, commit, name + ".txt"), encoding="utf-8") as file:
             expected = file.read()
-        if name == "restored-revision":  # unlike the releases, it closes the two holders' leases
+        if name == "restored-revision" and commit in BEFORE_VERSION_10:  # they closed no lease
             self.assertEqual(text.count(CLOSED_LEASE), 2)
             text = text.replace(CLOSED_LEASE, "").replace(" closed: true", "")
             expected = expected.replace(" granted: true", "")
@@ -37,7 +36,7 @@ class Samples(unittest.TestCase):
         content.fill_on(member.endpoint, 1)
 
     def test_clients_get_the_same_responses(self):
-        for commit in released():
+        for commit in sampled():
             for name in ("clean", "killed"):
                 path = os.path.join(SAMPLES, commit, name)
                 with self.subTest(commit=commit, name=name), \
@@ -46,7 +45,7 @@ class Samples(unittest.TestCase):
                     self.check(cluster, commit, name)
 
     def test_backups_and_archived_logs_are_restored(self):
-        for commit in set(released()) - {FIRST_RELEASE}:
+        for commit in sampled() - {FIRST_RELEASE}:
             backups = self.enterContext(tempfile.TemporaryDirectory())
             subprocess.run(["tar", "-C", backups, "-xzf",
                             os.path.join(SAMPLES, commit, "backups.tar.gz")], check=True)
@@ -64,7 +63,7 @@ class Samples(unittest.TestCase):
                 self.assertLess(revision, 10 ** 14)
 
     def test_dump_files_are_loaded(self):
-        for commit in set(released()) - set(BEFORE_VERSION_6):
+        for commit in sampled() - set(BEFORE_VERSION_6):
             path = os.path.join(SAMPLES, commit, "dump")
             with self.subTest(commit=commit), SampledCluster("samples-dump", SERVER) as cluster, \
                     open(path + ".txt", encoding="utf-8") as expected:

@@ -11,15 +11,14 @@ import report
 from cluster import SERVER
 from rekey import NewKeys
 from secure import read
-from suites import released
 from support.logins import shorten
 from support.managed import files, run, tokens_in
-from versions import BEFORE_VERSION_8, SAMPLES
+from versions import BEFORE_VERSION_8, SAMPLES, sampled
 
 
 class SetupSamples(unittest.TestCase):
     def for_each_version(self, check, *arguments):
-        for commit in set(released()) - set(BEFORE_VERSION_8):
+        for commit in sampled() - set(BEFORE_VERSION_8):
             with self.subTest(commit=commit), \
                     SampledManagedCluster("samples-setup", 2, SERVER) as cluster:
                 check(cluster, os.path.join(SAMPLES, commit), *arguments)

@@ -10,6 +10,7 @@ import content6
 from api import Api
 from cluster import Cluster, Member, environment, eventually
 from member import state_in
+from suites import released
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 SAMPLES = os.path.join(TESTS, "compat", "samples")
@@ -30,8 +31,14 @@ FIRST_RELEASE = "fa6a5a9"  # had no backups, membership changes or alarms
 BEFORE_VERSION_6 = (FIRST_RELEASE, "58644ef4")  # these had no kvctl dump either
 BEFORE_VERSION_7 = (*BEFORE_VERSION_6, "643fac5d")
 BEFORE_VERSION_8 = (*BEFORE_VERSION_7, "d1731806")  # these had no kvd init either
+BEFORE_VERSION_10 = (*BEFORE_VERSION_8, "4ace5aba", "93147cc2")
 # Restores use the default of 58644ef4, because later defaults depend on the clock.
 FIXED_BUMP = ("--bump-revision", "100000000000")
+
+
+def sampled():
+    """The released versions, and one whose samples were recorded for its release."""
+    return {*released(), *os.listdir(SAMPLES)}
 
 
 def released_server():
