@@ -274,8 +274,9 @@ class Hosts(Case):
         publish = "import", str(files), "--prefix", "/web", "--release-id", "v1"
         m1.kvctl(*publish)
         _, absent = (self.enterContext(Running(
-            [secure.KVCTL, "reload", "--prefix", "/web", "--name", name, "--into", "%s-%s" % (files, name),
-             "--each", "--", "true"], m1.environment)) for name in ("live", "absent"))
+            [secure.KVCTL, "reload", "--prefix", "/web", "--name", name, "--each",
+             "--into", "%s-%s" % (files, name), "--", "true"], m1.environment))
+            for name in ("live", "absent"))
         eventually("both run it", lambda: "2 of 2" in m1.kvctl(*publish, "--wait", "20s").stdout)
         target = self.archive(m1)
         absent.stop()
