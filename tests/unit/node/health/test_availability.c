@@ -235,4 +235,6 @@ Test(availability, a_lagging_member_sends_writes_with_a_request_id_elsewhere)
         run_stalled_ms(follower, i == 0 ? 3300 : PROMPT_MS);
         assert_ended(HOLDER, ends[i]);
     }
+    run_ms(500);
+    cr_assert(is_ready(follower));
 }
