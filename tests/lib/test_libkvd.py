@@ -263,7 +263,8 @@ class Examples(Shared):
     def start(self, name, *arguments):
         files = dict(zip(("cacert", "cert", "key"), map(login_files(self.cluster).get, (
             "ca_file", "cert_file", "key_file"))))
-        return start_example(name, self.endpoints, *arguments, context=files)
+        return start_example(name, self.endpoints, *arguments,
+                             context={field: path for field, path in files.items() if path})
 
     def both(self, name, test):
         """Runs the test for both builds at once, because the programs mostly sleep."""
