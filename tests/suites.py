@@ -459,9 +459,10 @@ def compatibility(effort):
         found.append(script("compat/libkvd-" + commit, "tests/lib/test_libkvd.py", 300,
                             variables={"RELEASED": tree}, needs=needs))
     last = released()[-1]
-    for name, commit in (("early_commit", BEFORE_EARLY_COMMIT), ("reports", BEFORE_STOP_RECORDS),
-                         ("user_leases", BEFORE_CLOSED_LEASES)):
-        found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, 600,
+    for name, commit, limit in (("early_commit", BEFORE_EARLY_COMMIT, 600),
+                                ("reports", BEFORE_STOP_RECORDS, 300),
+                                ("user_leases", BEFORE_CLOSED_LEASES, 300)):
+        found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, limit,
                             variables={"RELEASED": path("build/released", commit)},
                             needs=["released-" + commit]))
     found.append(script("compat/command_lines", "tests/compat/test_command_lines.py", 1200,
