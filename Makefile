@@ -491,7 +491,7 @@ released: # the versions that compat holds this one against
 released-%: # one of them, by its commit
 	@tests/compat/build $*
 
-compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
+compat: all released $(B)/fail/kvd $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
 	@tests/run --soak --built compat
 
 interop: all $(B)/fail/kvd ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
