@@ -34,6 +34,18 @@ struct keeper_job {
 
 /* ---- on the worker ---- */
 
+/* Sets *err only if a file cannot be read. A missing key comes from another member. */
+static void find_key(const char *dir, struct slice der, struct cert **out,
+                     struct err *err)
+{
+    struct err failure = {0};
+
+    if (trust_dir_find_ca(dir, der, out, &failure) != 0 && der.len > 0 &&
+        failure.code != ERR_NOT_FOUND) {
+        *err = failure;
+    }
+}
+
 /* The certificate goes along, because its successors inherit its names. */
 static int store_identity(const struct trust_keeper *keeper, struct err *err)
 {
@@ -68,6 +80,7 @@ static int reconcile(struct keeper_job *work, struct err *err)
     const char *dir = config->trust_dir;
     const Kvd__V1__Authority *authority = work->file->peers->authority;
     struct cert *issuer = NULL;
+    struct err read_err = {0};
     int rc = store_identity(work->keeper, err);
 
     if (rc == 0) {
@@ -78,12 +91,16 @@ static int reconcile(struct keeper_job *work, struct err *err)
         rc = trust_dir_place_keys(dir, authority, work->cas[CURRENT], work->cas[NEXT],
                                   err);
     }
-    (void)trust_dir_find_ca(dir, api_slice(authority->ca), &work->found[CURRENT], NULL);
-    (void)trust_dir_find_ca(dir, api_slice(authority->next_ca), &work->found[NEXT], NULL);
+    find_key(dir, api_slice(authority->ca), &work->found[CURRENT], &read_err);
+    find_key(dir, api_slice(authority->next_ca), &work->found[NEXT], &read_err);
     if (rc == 0) {
         rc = trust_member_refresh(config, work->clock, err);
     }
     work->is_current = rc == 0;
+    if (rc == 0 && read_err.code != 0) { /* only a failed job is repeated soon */
+        *err = read_err;
+        rc = read_err.code;
+    }
     if (rc == 0) { /* the next renewal would fail without it */
         rc = trust_dir_find_ca(dir, trust_dir_issuer(authority), &issuer, err);
     }
