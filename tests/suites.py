@@ -45,6 +45,8 @@ UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
 BEFORE_EARLY_COMMIT = "93147cc2"  # 0.6.0
 BEFORE_STOP_RECORDS = "93147cc2"
 BEFORE_CLOSED_LEASES = "93147cc2"
+BEFORE_CALLER = "93147cc2"  # its members do not tell the console who is calling
+LOWER_CLUSTER_VERSION = "93147cc2"  # the last release from which an upgrade needs finalization
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -156,32 +158,37 @@ HAND_OVERS = {"check": "3", "soak": "300"}
 # and timing are left to today's suites. Of an older release, only what the next one changed runs.
 CHANGED_IN_0_5 = ("--changed-in", "4ace5aba")
 CHANGED_IN_0_6 = ("--changed-in", "93147cc2")
+CHANGED_IN_0_7 = ("--changed-in", "c11b3cf7")
+SINCE_0_4 = ("c11b3cf7", "93147cc2", "4ace5aba", "d1731806")
 PROMISED = (
-    ("93147cc2", (), "cli", """ambiguity cert cert_adopt completion contexts deployment endpoints
-        environments etcd_names everyday feed feed_receivers formats history hosts inheritance input
-        kvctl load login once_per precedence release release_steps release_writes renewal
-        replaced_cluster rollouts untrusted_text waits watch_lock"""),
-    ("93147cc2", (), "cluster", """addresses admin_requests adopt api_version archive audit
-        auth_enable backup backup_stop bad_files bad_input client_failover console
-        dashboard_metrics dates doctor doctor_recovery emergencies endpoint_errors enroll
-        file_reload four_uses guide init_from json_gateway listed_keys listed_peers listeners logins
+    ("c11b3cf7", (), "cli", """ambiguity cert cert_adopt completion contexts deployment
+        endpoints environments etcd_names everyday feed feed_receivers formats history hosts
+        inheritance input kvctl load login login_dir once_per paused_jobs precedence release
+        release_steps release_writes renewal replaced_cluster rollouts untrusted_text verdicts waits
+        watch_lock"""),
+    ("c11b3cf7", (), "cluster", """addresses admin_requests adopt api_version archive audit
+        auth_enable auto_init backup backup_off_site backup_space backup_stop bad_files bad_input
+        client_failover console dashboard_metrics dates doctor doctor_recovery doctor_warnings
+        emergencies endpoint_errors enroll file_reload four_uses going_back guide init_from
+        init_test json_gateway listed_keys listed_peers listeners local_console logins
         managed_recovery managed_remedies member_backups members own_api pages quorum_loss rbac
         read_only recover recover_exact recovery refusals remedies renewal request_ids runbooks
         runbooks_backup runbooks_external_ca runbooks_membership runbooks_standby secrets setup
-        setup_machine sharing supervise supervise_guards tls tls_options top verify why"""),
+        setup_machine sharing standby stream_limit supervise supervise_guards tls tls_options top
+        user_leases verify why yield"""),
+    ("c11b3cf7", (), "lib", "go_manual go_recipes go_sessions"),
+    # These take their tests from other modules or from the manual, which --changed-in cannot see.
+    *((commit, (), "lib", "go python") for commit in SINCE_0_4),
+    *((commit, ("Commands", "Install"), "docs", "docs") for commit in SINCE_0_4),
+    ("93147cc2", (), "cluster", "runbooks"),
+    ("93147cc2", CHANGED_IN_0_7, "cli", "hosts kvctl load watch_lock"),
+    ("93147cc2", CHANGED_IN_0_7, "cluster", """client_failover doctor_recovery guide init_from
+        listed_keys recovery remedies request_ids runbooks_backup runbooks_membership setup_machine
+        supervise top"""),
+    ("93147cc2", CHANGED_IN_0_7, "lib", "go_sessions"),
     # test_the_oldest_backups_give_way_and_the_newest_stays also expects deletions that cannot end
     # the shortage. Whether it now fails depends on how many backups there are at that moment.
-    ("93147cc2", """test_growing_data_takes_the_space_of_backups_and_can_be_rewritten
-        test_a_long_archive_is_replaced_by_an_early_backup
-        test_the_archive_goes_last_and_a_new_backup_follows
-        test_by_default_backups_stop_and_none_is_deleted
-        test_freeing_the_advised_space_resumes_backups
-        test_a_backup_in_progress_is_abandoned_with_its_scratch_files
-        test_backups_on_another_file_system_are_not_deleted""".split(), "cluster", "backup_space"),
-    ("93147cc2", (), "lib", "go_manual go_recipes go_sessions"),
-    *((commit, (), "lib", "go python") for commit in ("93147cc2", "4ace5aba", "d1731806")),
-    *((commit, ("Commands", "Install"), "docs", "docs")
-      for commit in ("93147cc2", "4ace5aba", "d1731806")),
+    ("93147cc2", ("--listed",), "cluster", "backup_space"),
     ("4ace5aba", CHANGED_IN_0_6, "cli", """cert_adopt environments feed formats history hosts kvctl
         load login once_per release release_steps release_writes renewal replaced_cluster rollouts
         untrusted_text waits watch_lock"""),
@@ -275,10 +282,11 @@ def clusters(effort):
     drills, = [suite for suite in found if suite.name == "cluster/drills"]
     drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
     drills.needs = ["released-" + MICROSECOND_RELEASE]
+    older = {"cluster/incidents": LOWER_CLUSTER_VERSION, "cluster/local_console": BEFORE_CALLER}
     for suite in found:
-        if suite.name in ("cluster/incidents", "cluster/local_console"):
-            suite.variables = dict(variables, RELEASED=path("build/released", released()[-1]))
-            suite.needs = ["released-" + released()[-1]]
+        if suite.name in older:
+            suite.variables = dict(variables, RELEASED=path("build/released", older[suite.name]))
+            suite.needs = ["released-" + older[suite.name]]
         if effort == "soak" and suite.name in ("cluster/setup", "cluster/init_from"):
             suite.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
             suite.needs = ["released-" + UNMANAGED_RELEASE]

@@ -6,7 +6,8 @@ the row states, and nothing after the remedy. Then the off-site copy of a random
 and compared with the application's writes.
 
 LONG=1 runs all rows, and INCIDENTS=NAME,... those with these functions. RELEASED is the tree of the
-last release, which the upgrade needs. SEED repeats the random choices. The test needs root.
+last release with a lower cluster version, which the upgrade needs. SEED repeats the random choices.
+The test needs root.
 """
 
 import contextlib

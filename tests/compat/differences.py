@@ -45,3 +45,15 @@ def parse(text):
 
 def read():
     return parse((HERE / "corrected").read_text(encoding="utf-8"))
+
+
+def rewordings(text: str, commit: str) -> list[list[str]]:
+    """The old and new fragments in the text of tests/compat/reworded that apply to a release."""
+    order = list(commits().values())
+    pairs, applies = [], True
+    for line in text.splitlines():
+        if heading := re.fullmatch(r"\[([\d.]+)\]", line):
+            applies = order.index(commit) <= order.index(commits()[heading[1]])
+        elif applies and line and line[0] != "#":
+            pairs.append(line.split(" => "))
+    return pairs

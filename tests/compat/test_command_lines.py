@@ -27,15 +27,7 @@ from support.managed_runbook import is_archived
 from versions import released_server
 
 # Intended differences from the last release: a pattern for the reported line, and the reason.
-ALLOWED = {
-    r"^kvctl load .* --prune .* --profile (local|prod|testing|TEST): exit code 4, now 0$":
-        "0.6.0 took these profiles for misspellings and refused them, unlike 0.5.0",
-    r"^kvctl release rollback /web extra: exit code 128, now 4$":
-        "the second argument is now the ID of a release, which does not exist",
-}
-if os.environ.get("LONG"):
-    ALLOWED[r"^kvctl reload .* --pipe=.conf=cat -- cat live/app.conf: other keys$"] = \
-        "the report of a program that failed has gained the field failures"
+ALLOWED = {}
 
 # The commands without a working case, and why.
 NOT_COVERED = {

@@ -41,6 +41,12 @@ class Differences(unittest.TestCase):
             with self.subTest(text), self.assertRaises(ValueError):
                 differences.parse(text)
 
+    def test_a_rewording_leaves_later_releases_alone(self):
+        text = "# comment\n[0.6.0]\na => b\n\n[0.7.0]\nc => d\n"
+        for commit in ("4ace5aba", "93147cc2"):
+            self.assertEqual(differences.rewordings(text, commit), [["a", "b"], ["c", "d"]])
+        self.assertEqual(differences.rewordings(text, "c11b3cf7"), [["c", "d"]])
+
     def test_a_listed_test_must_exist_and_fail_at_its_line(self):
         self.assertTrue(passes({"test_a": [3]}, works=False))
         self.assertFalse(passes({"test_a": [3]}, works=True))

@@ -23,7 +23,7 @@ from support.logins import WAIT, shorten
 from support.managed import run, tokens_in
 from support.managed_runbook import is_archived
 from support.process import Running
-from versions import released_server
+from versions import BEFORE_VERSION_10, released_server
 
 OLD = released_server()
 WRITES = 10  # acknowledged through each member after each restart
@@ -188,9 +188,11 @@ class ManagedUpgrade(unittest.TestCase):
 
     def test_deleting_a_user_passes_no_lock_on_at_any_stage(self):
         m1, m2, m3 = self.cluster.members
-        self.assertIn("requires cluster version 10", self.delete_holder("old"))
+        commit = os.path.basename(os.path.normpath(os.environ["RELEASED"]))
+        before = "requires cluster version 10" if commit in BEFORE_VERSION_10 else "is closed"
+        self.assertIn(before, self.delete_holder("old"))
         self.install(m1, SERVER)
-        self.assertIn("requires cluster version 10", self.delete_holder("mixed"))
+        self.assertIn(before, self.delete_holder("mixed"))
         self.install(m2, SERVER)
         self.install(m3, SERVER)
         eventually("the upgrade is finalized",
