@@ -510,6 +510,7 @@ def repository(effort):
         script("exits", "tests/canary/test_exits.py", 600),
         script("judge", "tests/canary/test_judge.py", 600),
         script("cost_judge", "tests/canary/test_cost.py", 600),
+        script("chaos/write_gaps", "tests/chaos/test_write_gaps.py", 600),
         script("mutation_operators", "tests/mutate/test_mutants.py", 600),
         script("docs/reference", "tests/docs/test_reference.py", 600),
     ]

@@ -93,6 +93,21 @@ class Deck:
         return [first]
 
 
+class LongestGap:
+    """The longest time without a write, and the faults that preceded it."""
+
+    def __init__(self):
+        self.seconds = 0.0
+        self.faults = ""
+
+    def note(self, seconds, names):
+        if seconds > self.seconds:
+            self.seconds, self.faults = seconds, " (%s)" % "+".join(names)
+
+    def __str__(self):
+        return "%.1f s%s" % (self.seconds, self.faults)
+
+
 class Tally:
     """What was done in all rounds so far."""
 
@@ -102,14 +117,13 @@ class Tally:
         self.kinds = {}
         self.rounds = 0
         self.counts = {}  # of verify, added up
-        self.gap = 0.0
-        self.gap_harm = ""
+        self.gap = LongestGap()
+        self.healed_gap = LongestGap()
         self.told_minutes = 0
 
-    def note_gap(self, gap, names):
-        if gap > self.gap:
-            self.gap = gap
-            self.gap_harm = " (%s)" % "+".join(names)
+    def note_gaps(self, crew, names):
+        self.gap.note(crew.take_gap(), names)
+        self.healed_gap.note(crew.healed_gap, names)
 
     def add(self, counts):
         """A round was verified."""
@@ -125,9 +139,9 @@ class Tally:
         self.told_minutes = minutes
         operations = self.counts.get("operations", 0) + (crew.operations if crew else 0)
         away = "; the machine was away for %.0f s" % PACE.lost if PACE.lost > 1 else ""
-        print("%3d min: %d operations, %d faults, longest write gap %.1f s%s; "
+        print("%3d min: %d operations, %d faults, longest write gap %s, after healing %s; "
               "rounds verified: %d (%s)%s" % (minutes, operations, self.faults, self.gap,
-                                              self.gap_harm, self.rounds, self.verified(), away),
+                                              self.healed_gap, self.rounds, self.verified(), away),
               flush=True)
 
     def verified(self):
@@ -206,12 +220,13 @@ class Round:
             self.group.watch()
             fault.heal()
         self.group.heal()
+        self.crew.note_healed()
         self.say("healed: " + "; ".join(fault.words for fault in chosen))
         self.crew.wait_writes(WRITES_TO_BE_WELL, WRITABLE_SECONDS)
         for fault in chosen:
             fault.settle()
         self.check_well(any(name in SEEDING for name in names))
-        self.tally.note_gap(self.crew.take_gap(), names)
+        self.tally.note_gaps(self.crew, names)
 
     def strike(self, name):
         """One fault, healed at once, and only writes are waited for; returns how many
@@ -223,9 +238,10 @@ class Round:
         time.sleep(self.choice.uniform(*BRISK_HOLD))
         self.group.watch()
         fault.heal()
+        self.crew.note_healed()
         self.crew.wait_writes(WRITES_TO_BE_WELL, WRITABLE_SECONDS)
         self.tally.faults += 1
-        self.tally.note_gap(self.crew.take_gap(), [name])
+        self.tally.note_gaps(self.crew, [name])
         return len(fault.chosen)
 
     def hold(self, chosen):

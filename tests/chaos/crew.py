@@ -34,6 +34,8 @@ class Crew:
         self.revision = 0       # the highest that an answer told: it grows with each write
         self.last_write = None  # when it last grew
         self.gap = 0.0          # longest time in which it did not
+        self.healed = 0.0       # when faults were last healed
+        self.healed_gap = 0.0   # like gap, but counts only the time since then
         self.lock = threading.Lock()
         os.makedirs(folder)
         self.errors = open(os.path.join(folder, "workload.stderr"), "wb")
@@ -55,6 +57,7 @@ class Crew:
     def note(self, operations, revision):
         now = PACE.clock()
         self.gap = max(self.gap, now - (self.last_write or now))
+        self.healed_gap = max(self.healed_gap, now - max(self.last_write or now, self.healed))
         if self.last_write is None or revision > self.revision:
             self.last_write = now
         self.operations = operations
@@ -65,6 +68,10 @@ class Crew:
         with self.lock:
             gap, self.gap = self.gap, 0.0
         return gap
+
+    def note_healed(self):
+        with self.lock:
+            self.healed, self.healed_gap = PACE.clock(), 0.0
 
     def forget_gap(self):
         with self.lock:

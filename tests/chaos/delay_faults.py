@@ -63,10 +63,8 @@ class DelayedTransfers(AsymmetricDelay):
         super().inject()
         self.words += "; leadership moves to %s and away %d times" % (self.distant.name, TRANSFERS)
         others = itertools.cycle(one for one in self.order if one is not self.distant)
-        for _ in range(TRANSFERS):
-            for target in (self.distant, next(others)):
-                self.setting.move_leader(self.group.wait_leader(), target)
-                time.sleep(TRANSFER_PAUSE)
+        targets = [one for _ in range(TRANSFERS) for one in (self.distant, next(others))]
+        self.transfer_leadership(targets, TRANSFER_PAUSE)
 
 
 class Delayed:

@@ -45,9 +45,22 @@ class Fault:
         return [member for member in self.drawn if member in self.group.members] + \
             [member for member in self.group.members if member not in self.drawn]
 
+    def leader_or_first(self):
+        return self.group.wait_leader() or self.group.members[0]
+
+    def transfer_leadership(self, targets, pause=0):
+        """Stops without a leader: another fault may prevent elections until both are healed."""
+        for done, target in enumerate(targets):
+            leader = self.group.wait_leader()
+            if leader is None:
+                self.words += " (no leader after %d transfers)" % done
+                return
+            self.setting.move_leader(leader, target)
+            time.sleep(pause)
+
     def victim(self):
         """The leader, half of the time, or any member."""
-        return self.group.wait_leader() if self.at_leader else self.order[0]
+        return self.leader_or_first() if self.at_leader else self.order[0]
 
     def victims(self, count):
         first = self.victim()
@@ -161,8 +174,7 @@ class MoveLeader(Fault):
 
     def inject(self):
         self.words = "leadership handed to " + named(self.order)
-        for member in self.order:
-            self.setting.move_leader(self.group.wait_leader(), member)
+        self.transfer_leadership(self.order)
 
 
 # ---- the network ----
@@ -212,7 +224,7 @@ class CutLeader(Cut):
     name = "cut-leader"
 
     def pairs(self):
-        leader = self.group.wait_leader()
+        leader = self.leader_or_first()
         others = [member for member in self.order if member is not leader]
         self.words = "the leader %s is cut off from the others" % leader.name
         return [(leader, one) for one in others] + [(one, leader) for one in others]

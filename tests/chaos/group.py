@@ -84,14 +84,14 @@ class Group:
         return max(found)[2] if found else None
 
     def wait_leader(self):
-        """The leader; any member when there is none for some seconds."""
+        """The leader, or None if there is none for some seconds."""
         deadline = PACE.clock() + READY_SECONDS
         while PACE.clock() < deadline:
             found = self.leader()
             if found:
                 return found
             time.sleep(POLL)
-        return self.members[0]
+        return None
 
     def watch(self):
         """A member that ended although nothing was done to it that may end it breaks a
