@@ -24,16 +24,18 @@ GO = [os.path.join(ROOT, "build", "drivers", "driver-go")]
 ANSWER_SECONDS = 150
 
 
-def build_go():
+def build_go(name="driver"):
     """Downloads the dependencies of the package if they are not cached. Suites share the program,
     which Go links only if it is outdated."""
     if shutil.which("go") is None:
         raise unittest.SkipTest("Go is not installed")
     os.makedirs(BUILT, exist_ok=True)
-    with open(GO[0] + ".lock", "wb") as lock:
+    program = os.path.join(ROOT, "build", "drivers", name + "-go")
+    with open(program + ".lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", GO[0], HERE + "/driver.go"],
+        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", program, "%s/%s.go" % (HERE, name)],
                        cwd=os.path.join(ROOT, "cli", "go"), check=True)
+    return program
 
 
 class Failed(Exception):

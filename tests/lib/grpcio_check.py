@@ -29,7 +29,8 @@ class Versions(unittest.TestCase):
                      ":all:", requirement],
                     [python, "-c", "import grpc; print('grpcio', grpc.__version__); "
                      "assert grpc.__file__.startswith(%r)" % folder],
-                    [python, os.path.join(os.path.dirname(__file__), "test_python.py"), *TESTS]):
+                    [python, os.path.join(os.path.dirname(__file__), "test_python.py"), *TESTS],
+                    [python, os.path.join(drivers.HERE, "test_tls_files.py"), "Python"]):
                 ended = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                        text=True, check=False)
                 self.assertEqual(ended.returncode, 0, ended.stdout)

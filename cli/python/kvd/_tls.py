@@ -7,6 +7,7 @@ import socket
 import ssl
 from typing import Optional
 
+from . import _log
 from ._members import Member
 from ._tasks import now
 
@@ -22,6 +23,7 @@ class Tls:
     def __init__(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
         self.locate(ca, key, cert)
         self._contents = self._read()
+        self._trouble: Optional[str] = None  # of the last check; None before the first
         self._refused: tuple[list[Optional[bytes]], float] = ([], 0.0)
 
     def locate(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
@@ -29,17 +31,31 @@ class Tls:
                        for path in (ca, key, cert)]
 
     def _read(self) -> list[Optional[bytes]]:
-        return [path.read_bytes() if path else None for path in self._paths]
+        """Outside a login directory, programs may rely on what newer versions of gRPC do: empty
+        CAs select the default ones, and an empty key and certificate together mean none."""
+        ca, key, cert = (path.read_bytes() if path else None for path in self._paths)
+        if self._paths[0] and os.path.lexists(self._paths[0].parent / "renewal.json"):
+            ca = _never_empty(ca)
+        elif not key and not cert:
+            return [ca, None, None]
+        return [ca, _never_empty(key), _never_empty(cert)]
 
     def contents(self) -> list[Optional[bytes]]:
         """Keeps the previous contents while a file is missing or incomplete, or the certificate and
         the key do not match."""
-        with contextlib.suppress(OSError):  # includes ssl.SSLError
+        contents, trouble = None, ""
+        try:
             contents = self._read()
-            if contents != self._contents:
-                self._parse()
-                if self._read() == contents:
+            if any(self._paths) and (contents != self._contents or self._trouble is None):
+                trouble = self._check()
+                if not trouble and self._read() == contents:
                     self._contents = contents
+        except OSError as error:
+            trouble = f"cannot read a TLS file: {error}"
+        previous, self._trouble = self._trouble, trouble
+        if trouble and trouble != previous:
+            _log.warning(trouble if contents == self._contents else
+                         f"{trouble}; using the previously loaded TLS files")
         return self._contents
 
     def refused_for(self, contents: list[Optional[bytes]]) -> float:
@@ -48,32 +64,35 @@ class Tls:
             self._refused = (contents, now())
         return now() - self._refused[1]
 
-    def _parse(self) -> None:
-        ca, key, cert = self._paths
+    def _check(self) -> str:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.set_ciphers("DEFAULT:@SECLEVEL=0")  # gRPC decides which keys are strong enough
-        if ca:
-            context.load_verify_locations(ca)
-        if cert:
-            context.load_cert_chain(cert, key, lambda: b"")
+        return self._load(context)
 
-    def diagnose(self, member: Member) -> str:
-        """Repeats the handshake, and blocks meanwhile. Returns "" if TLS is not the problem."""
+    def _load(self, context: ssl.SSLContext) -> str:
+        """Returns which file is invalid, or "". Raises OSError if one cannot be read."""
         ca, key, cert = self._paths
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.set_alpn_protocols(["h2"])
         try:
             files = f"ca_file {ca} is not a PEM certificate"
-            context.load_verify_locations(ca) if ca else context.load_default_certs()
+            if ca:
+                context.load_verify_locations(ca)
             files = f"cert_file {cert} and key_file {key} are not a PEM certificate and its " \
                     "unencrypted key"
             if cert:
                 context.load_cert_chain(cert, key, lambda: b"")
         except ssl.SSLError as error:
             return f"{files} ({error.reason or 'cannot be parsed'})"
-        except OSError:
-            return ""
+        return ""
+
+    def diagnose(self, member: Member) -> str:
+        """Repeats the handshake, and blocks meanwhile. Returns "" if TLS is not the problem."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.set_alpn_protocols(["h2"])
         try:
+            if trouble := self._load(context):
+                return trouble
+            if not self._paths[0]:
+                context.load_default_certs()
             with _connect(member) as raw, \
                     context.wrap_socket(raw, server_hostname=member.host) as connection:
                 connection.sendall(_PREFACE)
@@ -95,6 +114,12 @@ class Tls:
         if isinstance(error, ssl.SSLEOFError) or "wrong version" in reason or "record" in reason:
             return "the member did not answer the TLS handshake; it may not use TLS"
         return f"the TLS handshake failed: {reason or error}"
+
+
+def _never_empty(pem: Optional[bytes]) -> Optional[bytes]:
+    """For empty contents, gRPC may abort the process or use its default CAs. A blank line only
+    fails to parse."""
+    return b"\n" if pem == b"" else pem
 
 
 _NEEDS_TLS = "the member uses TLS; use https:// and pass ca_file"
