@@ -41,7 +41,7 @@ struct del_options {
     bool prefix;
     bool from_key;
     bool prev_kv;
-    bool range; /* has no effect */
+    bool range; /* only suppresses a warning */
     bool yes;
     bool dry_run;
     const char *fence; /* NAME:TOKEN */

@@ -1,13 +1,16 @@
 /* kvctl del: one key, plainly or on conditions, or a range. Deleting every key needs
  * --yes or a yes on the terminal. Deleting nothing is not a failure, as in etcdctl. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "cli/cmd/fence_option.h"
+#include "cli/cmd/recover_command.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/pages.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/quote.h"
 #include "cli/requests.h"
 
 #define FIELD(name) offsetof(struct del_options, name)
@@ -18,7 +21,7 @@ static const struct option_spec specs[] = {
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
      "delete all keys greater than or equal to KEY, in byte order"},
     {"range", 0, OPTION_FLAG, FIELD(range), NULL,
-     "no effect; accepted for etcdctl compatibility"},
+     "confirm that KEY and RANGE_END are a range, and print no warning"},
     {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
      "print the deleted key-value pairs"},
     {"if-rev", 0, OPTION_NUMBER, FIELD(conditions.if_rev), "N",
@@ -49,14 +52,40 @@ static int del_on_conditions(struct session *session, const struct conditions *c
     return rc;
 }
 
+/* "del A B" is easily typed for two keys. */
+static void warn_range(struct session *session, const char **args,
+                       const Etcdserverpb__DeleteRangeResponse *res)
+{
+    char *key = quote_unless_plain(slice_str(args[0]));
+    char *end = quote_unless_plain(slice_str(args[1]));
+
+    fprintf(stderr,
+            "warning: deleted %" PRId64 " key%s in the range from %s up to, but not "
+            "including, %s; pass --range if you mean a range\n",
+            res->deleted, res->deleted == 1 ? "" : "s", key, end);
+    if (res->deleted > 0 && res->header != NULL) {
+        char *command =
+            recover_command_undo(session, res->header->revision, args[0], args[1]);
+
+        fprintf(stderr, "to revert: %s\n", command);
+        free(command);
+    }
+    free(end);
+    free(key);
+}
+
+/* unconfirmed: the arguments of a range that was given without --range, or NULL. */
 static int del_plain(struct session *session, Etcdserverpb__DeleteRangeRequest *del,
-                     struct err *err)
+                     const char **unconfirmed, struct err *err)
 {
     Etcdserverpb__DeleteRangeResponse *res;
     int rc = session_call(session, &client_delete_range, &del->base, &res, err);
 
     if (rc == 0) {
         print_del(&session->printer, res);
+    }
+    if (rc == 0 && unconfirmed != NULL && del->range_end.len > 0) {
+        warn_range(session, unconfirmed, res);
     }
     return rc;
 }
@@ -163,7 +192,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         rc = del_on_conditions(session, &conditions, args[0], &del, err);
     } else if (rc == 0) {
         del.fence = conditions.fence;
-        rc = del_plain(session, &del, err);
+        rc = del_plain(session, &del, n_args == 2 && !options->range ? args : NULL, err);
     }
     return fence_exit_code(rc, err);
 }
@@ -175,6 +204,8 @@ const struct command command_del = {
     .details = "Prints the number of deleted keys; zero is not an error. A range is\n"
                "deleted atomically, in one revision. Deleting every key in the cluster\n"
                "requires confirmation or --yes.\n\n"
+               "Two arguments are a range that excludes RANGE_END, not two keys.\n"
+               "Without --range, stderr shows the range and the undo command.\n\n"
                "--dry-run lists the keys and prints their number on stderr. It checks\n"
                "conditions and read permission, but not write permission.\n\n"
                "Examples:\n"

@@ -108,3 +108,21 @@ char *recover_command_revert(struct session *session, const struct exact *exact,
     return recover_command_text(session, slice_text(exact->target, &session->arena),
                                 &options);
 }
+
+char *recover_command_undo(const struct session *session, int64_t revision,
+                           const char *key, const char *end)
+{
+    struct buf line = BUF_INIT(SIZE_MAX / 2);
+    char *text;
+
+    add_global_options(&line, session);
+    if (key[0] == '-' || end[0] == '-') {
+        add_word(&line, "--");
+    }
+    add_word(&line, key);
+    add_word(&line, end);
+    text = mem_printf("kvctl undo %" PRId64 "%.*s", revision, (int)buf_len(&line),
+                      (const char *)buf_slice(&line).ptr);
+    buf_close(&line);
+    return text;
+}

@@ -8,6 +8,7 @@ N failed".
 import datetime
 import json
 import re
+import shlex
 import time
 
 from support import cli as kvctl
@@ -77,6 +78,19 @@ class Undo(kvctl.Case):
     def values(self):
         lines = self.out("get", "--prefix", BASE).decode().splitlines()
         return {key[len(BASE):]: value for key, value in zip(lines[::2], lines[1::2])}
+
+    def test_del_with_two_keys_prints_the_command_that_reverts_it(self):
+        before = {"/a b": "1", "/b": "2", "/c'$d": "3"}
+        for key, value in before.items():
+            self.out("put", BASE + key, value)
+        command = ("del", BASE + "/a b", BASE + "/c'$d")
+        result = self.expect(0, *command)
+        self.assertEqual(result.stdout, b"2\n")
+        self.assertIn(b"deleted 2 keys in the range", result.stderr)
+        self.out(*shlex.split(result.stderr.decode().partition("to revert: kvctl ")[2]))
+        self.assertEqual(self.values(), before)
+        self.assertEqual(self.expect(0, *command, "--range").stderr, b"")
+        self.assertNotIn(b"undo", self.expect(0, *command).stderr)
 
     def test_a_transaction_is_reverted(self):
         before = {"/a": "1", "/b": "1"}
