@@ -20,16 +20,10 @@ int foreign_refuse(const char *format, struct err *err)
                        "default=str)' <FILE | kvctl load - --prefix PREFIX");
     }
     if (strcmp(format, "ini") == 0) {
-        /* configparser's own inline comments would cut "a ; b" in quotes, and #fff. The
-         * added section holds the settings that precede the first one. */
-        return err_set(
-            err, ERR_INVALID,
-            "INI is not supported; convert it with: python3 -c 'import "
-            "configparser,json,re,sys; p=configparser.RawConfigParser(); "
-            "p.optionxform=str; p.read_string(\"[.]\\n\"+re.sub("
-            "r\"(\\\".*?\\\"|= *#\\S)|[ \\t][;#].*\",r\"\\1\",sys.stdin.read())); "
-            "json.dump(p._sections.pop(\".\")|{s:dict(p[s]) for s in p if p[s]},"
-            "sys.stdout)' <FILE | kvctl load - --prefix PREFIX");
+        return err_set(err, ERR_INVALID,
+                       "INI is not supported, because its dialects differ; to store the "
+                       "file unchanged, put it in a directory and run: kvctl import DIR "
+                       "--prefix PREFIX");
     }
     return 0;
 }

@@ -105,19 +105,20 @@ class RoundTrip(Case):
         dump = json.loads(self.out("dump", BASE, "--format", "json"))
         self.assertEqual(list(dump.values()), list(range(12)))
 
-    def test_the_suggested_conversions_work(self) -> None:
-        ini = ('top = 1\n; a\n[db] ; b\nHost = 50%\nlog = /a;b ; c\nport = 1\t#d\nnone = ; e\n'
-               'color = #fff # f\ntext = "a ; b" ; "g"\n')
-        for name, content, more in (
-                ("a.toml", '[db]\nHost = "50%"\n', {}),
-                ("a", ini, {"top": "1", "db/log": "/a;b", "db/port": "1", "db/none": "",
-                            "db/color": "#fff", "db/text": '"a ; b"'})):
-            found = re.search("python3 -c '(.*)' <FILE", self.load(name, content, code=INPUT))
-            assert found is not None
-            converted = subprocess.run([sys.executable, "-c", found[1]], input=content, text=True,
-                                       capture_output=True, check=True).stdout
-            self.out("load", "-", "--prefix", BASE, stdin=converted)
-            self.assertEqual(self.texts(), {"db/Host": "50%", **more})
+    def test_the_suggested_conversion_of_toml_works(self) -> None:
+        content = '[db]\nHost = "50%"\n'
+        found = re.search("python3 -c '(.*)' <FILE", self.load("a.toml", content, code=INPUT))
+        assert found is not None
+        converted = subprocess.run([sys.executable, "-c", found[1]], input=content, text=True,
+                                   capture_output=True, check=True).stdout
+        self.out("load", "-", "--prefix", BASE, stdin=converted)
+        self.assertEqual(self.texts(), {"db/Host": "50%"})
+
+    def test_the_advice_for_ini_stores_the_file_unchanged(self) -> None:
+        content = '[mysqld]\nskip-name-resolve\nlog = /a;b\ncharset = "UTF-8"\n'
+        self.assertIn("kvctl import DIR --prefix PREFIX", self.load("conf/a", content, code=INPUT))
+        self.out("import", self.path("conf"), "--prefix", BASE)
+        self.assertEqual(self.texts(), {"a": content})
 
 
 def expression(rng: random.Random, active: set[str], depth: int = 0) -> tuple[str, bool]:
