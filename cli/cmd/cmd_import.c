@@ -397,6 +397,7 @@ enum exit_code import_run(struct session *session, const struct import_options *
         print_text(session, &import, &result);
         print_remarks(&import, &result);
     }
+    lock_skips_print(&result.locks);
     if (!options->dry_run && (result.same || result.pointer.len > 0)) {
         *live = release_id_of(&import.layout, result.release);
     }
@@ -459,7 +460,8 @@ const struct command command_import = {
         "way to back up and restore arbitrary keys. Use kvctl dump and kvctl\n"
         "load for that, or kvctl mirror --prefix PREFIX --once.\n\n"
         "--prune never deletes releases, or keys under a nested prefix that has\n"
-        "releases.\n\n"
+        "releases. Entries of locks and elections are neither deleted nor\n"
+        "overwritten, and the record of a --once-per job is never set back.\n\n"
         "Symbolic links (without --follow), devices and pipes are rejected; .git\n"
         "and empty directories are skipped. A file that the cluster would not\n"
         "accept is rejected before anything is written.\n\n"

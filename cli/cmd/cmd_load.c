@@ -13,6 +13,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/print/progress.h"
 #include "cli/print/quote.h"
+#include "cli/release/lock_lookup.h"
 
 #define FIELD(name) offsetof(struct load_command, name)
 
@@ -55,6 +56,8 @@ static const struct {
     [RECOVER_KEPT] = {"kept", "differs", "with another value kept"},
     [RECOVER_LEASE_ENDED] = {"leases_ended", "no-lease", "without their lease skipped"},
     [RECOVER_LOCK] = {"locks", "skip-lock", "lock or election entries skipped"},
+    [RECOVER_RECORD] = {"records", "skip",
+                        "records of locks or --once-per jobs skipped"},
 };
 
 struct job {
@@ -207,12 +210,24 @@ static struct recover_key key_of(const struct load_pair *pair)
 static void drop_leases(struct load_pairs *pairs)
 {
     for (size_t i = 0; i < pairs->n; i++) {
-        struct recover_key key = key_of(&pairs->items[i]);
-
-        if (!recover_is_lock_entry(&key)) {
+        if (!lock_state_is_entry(pairs->items[i].key, pairs->items[i].lease)) {
             pairs->items[i].lease = 0;
         }
     }
+}
+
+/* Nested dumps have no leases, by which the entries of locks are recognized. */
+static int find_lock_leases(struct session *session, struct load_pairs *pairs,
+                            struct err *err)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < pairs->n; i++) {
+        struct load_pair *pair = &pairs->items[i];
+
+        rc = lock_lookup_exported(session, pair->key, pair->value, &pair->lease, err);
+    }
+    return rc;
 }
 
 static enum exit_code store_pairs(struct session *session,
@@ -280,6 +295,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
         strcmp(options->leased, "permanent") == 0) {
         drop_leases(&pairs);
     }
+    if (code == EXIT_OK && pairs.format >= LOAD_ENV) {
+        code = exit_code_of(find_lock_leases(session, &pairs, err));
+    }
     if (code == EXIT_OK && options->prune) {
         code = load_prune(session, options, &pairs, err);
     } else if (code == EXIT_OK) {
@@ -309,7 +327,7 @@ const struct command command_load = {
         "The whole file is checked first. Nothing is written if it is malformed\n"
         "or fails --strict (exit code 3), or if a key has another value or needs a\n"
         "lease that does not exist (exit code 4). Lock and election entries are\n"
-        "always skipped.\n\n"
+        "always skipped, and the record of a --once-per job is never set back.\n\n"
         "Nothing is written either if a value is too large, a quota has no room, or\n"
         "the keys would damage a release. Keys beside the releases of a prefix are\n"
         "stored with a warning, because its hosts ignore them. To copy a release\n"

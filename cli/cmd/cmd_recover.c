@@ -54,6 +54,8 @@ static const struct {
     [RECOVER_LEASE_ENDED] = {"leases_ended", "skip",
                              "skipped because the lease no longer exists"},
     [RECOVER_LOCK] = {"locks", "skip", "skipped as lock or election entries"},
+    [RECOVER_RECORD] = {"records", "skip",
+                        "skipped as records of locks or --once-per jobs"},
 };
 
 struct job {
@@ -298,6 +300,7 @@ const struct command command_recover = {
         "of locks are skipped and counted. If the source has no such key, kvctl\n"
         "exits with code 4. End a folder's prefix with a slash: /app/web also\n"
         "matches /app/web-dev/.\n\n"
+        "The record of a --once-per job is never set back.\n\n"
         "--at includes the writes of that second, so give a time before the first\n"
         "bad write.\n\n"
         "With --exact, the prefix becomes equal to that state, even an empty one.\n"

@@ -20,6 +20,7 @@ static int check(const struct retention *retention, const char *prefix, const ch
 {
     const struct release_info *info = catalog_get(&retention->catalog, slice_str(id));
     const char *use = info != NULL ? retention_use(retention, info) : NULL;
+    int64_t listed;
 
     if (info == NULL) {
         return err_set(
@@ -33,9 +34,10 @@ static int check(const struct retention *retention, const char *prefix, const ch
                        "rollback",
                        id);
     }
-    return use == NULL || force
-               ? 0
-               : err_set(err, ERR_UNSAFE, "%s is %s; --force deletes it anyway", id, use);
+    if (use != NULL && !force) {
+        return err_set(err, ERR_UNSAFE, "%s is %s; --force deletes it anyway", id, use);
+    }
+    return retention_check_locks(retention->catalog.client, info->prefix, &listed, err);
 }
 
 static int delete_all(struct session *session, const struct catalog *catalog,
@@ -58,7 +60,9 @@ static int delete_all(struct session *session, const struct catalog *catalog,
                               catalog->pointers.revision, &done, err);
         if (rc == 0 && !done) {
             rc = err_set(err, ERR_CONFLICT,
-                         "another client switched releases, so %s was not deleted", id);
+                         "another client switched releases or changed %s, so it was not "
+                         "deleted",
+                         id);
         } else if (rc == 0 && j != NULL) {
             report_json_text(j, slice_str(ids[i]));
         } else if (rc == 0) {
@@ -97,6 +101,7 @@ const struct command command_release_delete = {
         "full. A live release is never deleted, and the rollback target or a\n"
         "release that a host reports only with --force; the exit code is then 4\n"
         "and nothing is deleted. The command works when a quota is full.\n\n"
+        "A release with a lock among its keys is refused in the same way.\n\n"
         "Example:\n"
         "  kvctl release delete /app v1 v2\n",
     .specs = specs,

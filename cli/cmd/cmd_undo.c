@@ -105,6 +105,10 @@ static void print_json(struct session *session, const struct undo *undo, bool dr
     json_uint(j, undo->done);
     json_name(j, "leases_ended");
     json_uint(j, undo->ended);
+    if (undo->locks.n > 0) {
+        json_name(j, "locks");
+        json_uint(j, undo->locks.n);
+    }
     if (undo->done_at > 0) {
         json_name(j, "revision");
         json_int(j, undo->done_at);
@@ -126,6 +130,9 @@ static void print_text(FILE *out, const struct undo *undo, bool dry_run)
     } else if (undo->done > 0) {
         fprintf(out, "undid revision %" PRId64 "%s%s: %zu %s, at revision %" PRId64 "\n",
                 undo->revision, of, by, undo->done, are, undo->done_at);
+    } else if (undo->locks.n > 0) {
+        fprintf(out, "revision %" PRId64 "%s%s: no key restored\n", undo->revision, of,
+                by);
     } else if (undo->ended == 0) {
         fprintf(out, "revision %" PRId64 "%s%s is already undone\n", undo->revision, of,
                 by);
@@ -176,6 +183,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     } else if (rc == 0) {
         print_text(session->printer.out, &undo, options->dry_run);
     }
+    if (rc == 0) {
+        lock_skips_print(&undo.locks);
+    }
     undo_close(&undo);
     if (rc == KVD_REFUSED && n_args == 1 &&
         refusal_in(err) == REFUSAL_PERMISSION_DENIED) {
@@ -201,6 +211,8 @@ const struct command command_undo = {
                "lease no longer exists. Keys that do not fit in one transaction are\n"
                "restored in several; after an interruption, repeat the command to\n"
                "resume.\n\n"
+               "Entries of locks and elections are skipped, and the record of a\n"
+               "--once-per job is never set back.\n\n"
                "Examples:\n"
                "  kvctl undo 8213 --dry-run\n"
                "  kvctl undo 8213 --prefix /app/\n",

@@ -13,6 +13,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/print/progress.h"
 #include "cli/print/quote.h"
+#include "cli/release/lock_lookup.h"
 
 #define KEY_SHOWN     100
 #define LEFTOVERS_MAX 100000 /* keys that are read for a warning, besides the file's */
@@ -108,12 +109,17 @@ int load_warn_leftovers(struct session *session, const struct load_command *opti
     }
     directory = directory_of(session, options->file.prefix);
     pages_open_keys(&pages, session_client(session), directory, 0, &session->arena);
-    while (seen < pairs->n + LEFTOVERS_MAX &&
+    while (rc == 0 && seen < pairs->n + LEFTOVERS_MAX &&
            (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
-        for (size_t i = 0; i < page->n_kvs; i++) {
+        for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
             struct slice key = api_slice(page->kvs[i]->key);
+            enum lock_state state;
 
-            if (page->kvs[i]->lease == 0 && !has_key(pairs, key)) {
+            if (page->kvs[i]->lease != 0 || has_key(pairs, key)) {
+                continue;
+            }
+            rc = lock_lookup_listed(session_client(session), page, i, &state, err);
+            if (rc == 0 && state == LOCK_STATE_NONE) {
                 add_leftover(&found, key, directory.len);
             }
         }

@@ -2,44 +2,21 @@
 #include "cli/history/exact_diff.h"
 
 #include "base/limits.h"
-#include "cli/history/recover.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
+#include "cli/release/lock_state.h"
+#include "cli/release/preflight.h"
 
-#define DIFF_PAGE_BYTES  (512 * KIB) /* a larger response delays other clients */
-#define UNIX_TIME_DIGITS 10
+#define DIFF_PAGE_BYTES (512 * KIB) /* a larger response delays other clients */
 
 /* ---- one key ---- */
 
-static bool is_unix_time(struct slice text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] < '0' || text.ptr[i] > '9') {
-            return false;
-        }
-    }
-    return text.len == UNIX_TIME_DIGITS;
-}
-
-/* Setting back the record of `kvctl lock --once-per` would run a job twice. */
-static bool is_later_period(struct slice key, const Mvccpb__KeyValue *then,
-                            const Mvccpb__KeyValue *now)
-{
-    if (now == NULL || !slice_ends_with(key, ".period") ||
-        !is_unix_time(api_slice(now->value))) {
-        return false;
-    }
-    return then == NULL || (is_unix_time(api_slice(then->value)) &&
-                            slice_cmp(api_slice(then->value), api_slice(now->value)) < 0);
-}
-
-/* The others are forced lock releases, the state of mirrors, and that of rollouts. */
-static bool is_record(struct slice key, const Mvccpb__KeyValue *then,
-                      const Mvccpb__KeyValue *now)
+/* The state of kvd, mirrors and rollouts. */
+static bool is_record(struct slice key)
 {
     return slice_starts_with(key, slice_str("_kvd/")) ||
            slice_ends_with(key, LAYOUT_HOSTS ".stopped") ||
-           slice_ends_with(key, LAYOUT_HOSTS ".sync") || is_later_period(key, then, now);
+           slice_ends_with(key, LAYOUT_HOSTS ".sync");
 }
 
 static bool is_leased(const Mvccpb__KeyValue *kv)
@@ -47,24 +24,20 @@ static bool is_leased(const Mvccpb__KeyValue *kv)
     return kv != NULL && kv->lease != 0;
 }
 
-static bool is_lock(const Mvccpb__KeyValue *kv)
-{
-    return is_leased(kv) &&
-           recover_is_lock_entry(&(struct recover_key){
-               .key = kvd_bytes_of(kv->key.data, kv->key.len), .lease = kv->lease});
-}
-
 static enum exact_action decide(struct slice key, const Mvccpb__KeyValue *then,
                                 const Mvccpb__KeyValue *now)
 {
+    enum lock_state state =
+        lock_state_check(key, key_state_of_message(now), key_state_of_message(then));
+
     if (is_leased(then) || is_leased(now)) {
-        return is_lock(then) || is_lock(now) ? EXACT_LOCK : EXACT_LEASED;
+        return state == LOCK_STATE_ENTRY ? EXACT_LOCK : EXACT_LEASED;
     }
     if (then != NULL && now != NULL &&
         slice_eq(api_slice(then->value), api_slice(now->value))) {
         return EXACT_UNCHANGED;
     }
-    if (is_record(key, then, now)) {
+    if (state == LOCK_STATE_RECORD || is_record(key)) {
         return EXACT_RECORD;
     }
     if (then == NULL) {

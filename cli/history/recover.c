@@ -3,7 +3,6 @@
  * unknown, the batch is read again. A batch that the server finds too large is halved. */
 #include "cli/history/recover.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
+#include "cli/release/lock_state.h"
 #include "cli/txn/txn_build.h"
 
 #define TRIES      5 /* of a batch, while others change its keys or leases end */
@@ -33,20 +33,6 @@ static struct kvd_keys only(struct kvd_bytes key)
 static bool is_write(enum recover_outcome outcome)
 {
     return outcome == RECOVER_CREATED || outcome == RECOVER_OVERWRITTEN;
-}
-
-/* NAME/<its own lease in hex>, with an optional suffix after a dot. Writing it again
- * would take the lock for a client that has released it. */
-bool recover_is_lock_entry(const struct recover_key *key)
-{
-    char id[20];
-    size_t len = (size_t)snprintf(id, sizeof(id), "/%" PRIx64, (uint64_t)key->lease);
-    const char *last = memrchr(key->key.ptr, '/', key->key.len);
-    size_t left =
-        last != NULL ? key->key.len - (size_t)(last - (const char *)key->key.ptr) : 0;
-
-    return last != NULL && left >= len && memcmp(last, id, len) == 0 &&
-           (left == len || last[len] == '.');
 }
 
 int recover_lease_takes_keys(struct kvd_client *client, int64_t lease, bool *out,
@@ -88,14 +74,17 @@ static int decide(struct recover *recover, const struct recover_key *key,
                   const struct kvd_kv *now, enum recover_outcome *out,
                   struct kvd_error *error)
 {
+    struct key_state next = {true, slice_from(key->value), key->lease};
+    enum lock_state state =
+        lock_state_check(slice_from(key->key), key_state_of_kv(now), next);
     int rc = 0;
 
     if (now != NULL && slice_eq(slice_from(now->value), slice_from(key->value))) {
         *out = RECOVER_UNCHANGED;
     } else if (now != NULL && !recover->overwrite) {
         *out = RECOVER_KEPT;
-    } else if (key->lease != 0 && recover_is_lock_entry(key)) {
-        *out = RECOVER_LOCK;
+    } else if (state != LOCK_STATE_NONE) {
+        *out = state == LOCK_STATE_ENTRY ? RECOVER_LOCK : RECOVER_RECORD;
     } else {
         rc = key->lease != 0 ? check_lease(recover, key->lease, error) : 0;
         *out = key->lease != 0 && !recover->lease_exists ? RECOVER_LEASE_ENDED

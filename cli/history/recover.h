@@ -16,7 +16,8 @@ enum recover_outcome {
     RECOVER_UNCHANGED,   /* it has the earlier value */
     RECOVER_KEPT,        /* it has another value, and overwrite is off */
     RECOVER_LEASE_ENDED, /* its lease no longer exists */
-    RECOVER_LOCK, /* it was a lock or election entry, which only its client creates */
+    RECOVER_LOCK,        /* LOCK_STATE_ENTRY of lock_state.h */
+    RECOVER_RECORD,      /* LOCK_STATE_RECORD */
     RECOVER_NOUTCOMES,
 };
 
@@ -43,9 +44,6 @@ struct recover {
     enum preflight_stage stage; /* later writes are left to a later pass */
     bool resumed; /* an earlier pass has reported the keys without a write */
 };
-
-/* For a key with a lease: does it stand for a holder or waiter of a lock or election? */
-bool recover_is_lock_entry(const struct recover_key *key);
 
 /* *out is false if the lease has ended or is closed. Returns a libkvd error code. */
 int recover_lease_takes_keys(struct kvd_client *client, int64_t lease, bool *out,

@@ -271,6 +271,7 @@ static int batch_read(struct undo *undo, size_t first, struct batch *batch,
 enum state {
     KEY_SAME,    /* already has its previous state */
     KEY_ENDED,   /* cannot be restored: its lease has ended */
+    KEY_LOCK,    /* must not be restored: see lock_state.h */
     KEY_READY,   /* unchanged since the revision */
     KEY_CHANGED, /* changed since the revision */
 };
@@ -334,6 +335,11 @@ static int classify(struct undo *undo, const struct undo_key *key,
             return rc;
         }
     }
+    if (lock_state_check(slice_of(key->key.ptr, key->key.len), key_state_of_kv(pair->now),
+                         key_state_of_kv(pair->was)) != LOCK_STATE_NONE) {
+        *state = KEY_LOCK;
+        return 0;
+    }
     if (pair->now == NULL) {
         return classify_absent(undo, key, state, err);
     }
@@ -373,6 +379,7 @@ int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err)
 
     check.ignore_releases = undo->ignore_releases;
     undo->ended = 0;
+    undo->locks.n = 0;
     for (size_t at = 0; rc == 0 && at < undo->n;) {
         struct batch batch;
 
@@ -383,7 +390,9 @@ int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err)
 
             rc = classify(undo, key, &batch.pairs[i], &state, err);
             undo->ended += state == KEY_ENDED;
-            if (rc == 0 && state == KEY_CHANGED) {
+            if (state == KEY_LOCK) {
+                lock_skips_add(&undo->locks, slice_of(key->key.ptr, key->key.len));
+            } else if (rc == 0 && state == KEY_CHANGED) {
                 rc = refuse_changed(undo, key->key, err);
             } else if (rc == 0 && state == KEY_READY) {
                 plan_key(&check, key, &batch.pairs[i]);

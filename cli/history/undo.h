@@ -5,11 +5,13 @@
  *     undo_do      restores the keys, in as many transactions as needed
  *
  * Keys that already have their previous state are skipped, so a partial undo can be
- * repeated. A key that had a lease is restored only if the lease still exists. */
+ * repeated. A key that had a lease is restored only if the lease still exists.
+ * The state of locks is skipped (lock_state.h). */
 #ifndef KVD_CLI_HISTORY_UNDO_H
 #define KVD_CLI_HISTORY_UNDO_H
 
 #include "cli/release/last_writer.h"
+#include "cli/release/lock_state.h"
 #include "cli/release/preflight.h"
 #include "cli/session.h"
 
@@ -27,6 +29,7 @@ struct undo {
     int64_t revision;
     struct last_writer by; /* author of the change; empty if a lease expired */
     bool ignore_releases;  /* may be set before undo_check */
+    struct lock_skips locks; /* set by undo_check */
     struct undo_key *keys;
     size_t n;
     size_t done;     /* keys restored by undo_do */

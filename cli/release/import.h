@@ -5,6 +5,7 @@
 #include "cli/files/folder_read.h"
 #include "cli/release/catalog.h"
 #include "cli/release/diff.h"
+#include "cli/release/lock_state.h"
 #include "cli/session.h"
 #include "cli/txn/txn_build.h"
 
@@ -43,6 +44,7 @@ struct import_result {
     size_t unchanged;
     size_t deleted;
     size_t stale;            /* keys that the directory lacks and that were kept */
+    struct lock_skips locks; /* keys that were neither written nor deleted */
     size_t releases_deleted; /* old releases that were deleted */
     bool beside_releases;    /* plain layout: there are releases, but no pointer */
     size_t n_nested;         /* nested prefixes with releases, which were skipped */

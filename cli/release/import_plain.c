@@ -12,11 +12,14 @@
 #include "cli/errors.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
+#include "cli/print/print_ops.h"
+#include "cli/release/lock_lookup.h"
 #include "cli/release/ownership.h"
 #include "cli/release/preflight.h"
 #include "cli/txn/txn_build.h"
 
-#define ROUNDS_MAX 10
+#define ROUNDS_MAX   10
+#define COMPARES_MAX 8 /* servers may have a low --max-txn-ops */
 
 struct slice import_key(struct slice base, const struct tree_file *file,
                         struct arena *arena)
@@ -109,15 +112,35 @@ static int show(struct merge *m, const Mvccpb__KeyValue *kv, const struct tree_f
     return diff_file(m->import->diff, &before, &after, err);
 }
 
+/* Counts the key as skipped if the change would damage a lock. kv may be NULL. */
+static bool skips_lock(struct merge *m, struct slice key, const Mvccpb__KeyValue *kv,
+                       struct key_state next)
+{
+    if (lock_state_check(key, key_state_of_message(kv), next) == LOCK_STATE_NONE) {
+        return false;
+    }
+    lock_skips_add(&m->result->locks, arena_dup(&m->import->session->arena, key));
+    return true;
+}
+
 /* A file that the store does not have. */
 static int add_new(struct merge *m, struct err *err)
 {
     const struct tree_file *file = &m->import->tree->files[m->next++];
+    struct slice key = import_key(m->import->layout.base, file, m->arena);
     struct slice content;
+    int64_t lease;
     int rc = end_run(m, err);
 
     rc = rc == 0 ? tree_read(m->import->tree, file, m->arena, &content, err) : rc;
-    rc = rc == 0 ? add_put(m, file, PREFLIGHT_ABSENT, content, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    rc = lock_lookup_exported(m->import->session, key, content, &lease, err);
+    if (rc != 0 || skips_lock(m, key, NULL, (struct key_state){true, content, lease})) {
+        return rc;
+    }
+    rc = add_put(m, file, PREFLIGHT_ABSENT, content, err);
     m->result->created += rc == 0;
     return rc == 0 ? show(m, NULL, file, content, err) : rc;
 }
@@ -137,6 +160,9 @@ static int add_existing(struct merge *m, const Mvccpb__KeyValue *kv, struct err 
         m->result->unchanged++;
         return 0;
     }
+    if (skips_lock(m, api_slice(kv->key), kv, (struct key_state){true, content, 0})) {
+        return 0;
+    }
     rc = add_put(m, file, kv->value.len, content, err);
     m->result->changed += rc == 0;
     return rc == 0 ? show(m, kv, file, content, err) : rc;
@@ -148,8 +174,13 @@ static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *er
     struct slice key = arena_dup(m->arena, slice_of(kv->key.data, kv->key.len));
 
     if (!m->import->options->prune) {
-        m->result->stale++;
+        struct key_state now = key_state_of_message(kv);
+
+        m->result->stale += lock_state_check(key, now, KEY_ABSENT) == LOCK_STATE_NONE;
         return 0;
+    }
+    if (skips_lock(m, key, kv, KEY_ABSENT)) {
+        return end_run(m, err);
     }
     m->result->deleted++;
     preflight_add(&m->check, GUARD_DELETE, key, kv->value.len, slice_of(NULL, 0));
@@ -213,8 +244,7 @@ static int merge_range(struct merge *m, const struct owned_range *range, int64_t
 static void add_conditions(struct merge *m, const struct owned *owned)
 {
     const struct owned_range *ranges = owned->ranges.items;
-    size_t n =
-        owned->ranges.n < TXN_BUILD_COMPARES ? owned->ranges.n : TXN_BUILD_COMPARES;
+    size_t n = owned->ranges.n < COMPARES_MAX ? owned->ranges.n : CONDITIONS_MAX;
 
     for (size_t i = 0; i < n; i++) {
         size_t last = i + 1 < n ? i : owned->ranges.n - 1;

@@ -23,19 +23,17 @@
 
 /* ---- storing and switching ---- */
 
-/* Adds the deletions that free quota, provided that the plain keys are unchanged. */
+/* Adds the deletions that free quota, provided that their ranges are unchanged. */
 static void add_freed(const struct import_plan *plan, struct txn_build *txn)
 {
-    struct slice base = plan->import->layout.base;
-
-    if (plan->freed_keys > 0) {
-        txn_build_if_unchanged(txn, base,
-                               api_slice(key_range_of_prefix(base, txn->arena).range_end),
-                               plan->pointers.revision);
-    }
     for (size_t i = 0; i < plan->n_freed; i++) {
-        txn_build_del(txn, api_slice(plan->freed[i].key),
-                      api_slice(plan->freed[i].range_end));
+        struct slice from = api_slice(plan->freed[i].key);
+        struct slice to = api_slice(plan->freed[i].range_end);
+
+        if (to.len > 0) {
+            txn_build_if_unchanged(txn, from, to, plan->pointers.revision);
+        }
+        txn_build_del(txn, from, to);
     }
 }
 
@@ -254,6 +252,7 @@ static int drop_plain(struct import *import, struct import_result *result,
     plain.tree = &nothing;
     rc = import_plain(&plain, &dropped, err);
     result->deleted += dropped.deleted;
+    result->locks = dropped.locks;
     result->nested = dropped.nested;
     result->n_nested = dropped.n_nested;
     return rc;
@@ -301,6 +300,11 @@ static int drop_old(struct import *import, int64_t now, struct import_result *re
         rc = retention_delete(import->client, &import->layout, expired[i], now, &done,
                               err);
         result->releases_deleted += done;
+        if (rc == ERR_UNSAFE) {
+            fprintf(stderr, "--keep skipped a release: %s\n", err->text);
+            done = true;
+            rc = 0;
+        }
     }
     retention_close(&retention);
     return rc;

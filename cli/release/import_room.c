@@ -6,6 +6,7 @@
 #include "cli/release/import_plan.h"
 
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/print/print_ops.h"
 #include "cli/release/ownership.h"
 #include "cli/release/preflight.h"
@@ -67,6 +68,24 @@ static int free_range(struct import_plan *plan, struct preflight *check,
 {
     plan->freed[plan->n_freed++] = range;
     return preflight_count_delete(check, range, keys, err);
+}
+
+/* A release with a lock stays; --keep reports that after the switch. */
+static int free_release(struct import_plan *plan, struct preflight *check,
+                        struct slice release, struct err *err)
+{
+    struct arena *arena = &plan->import->session->arena;
+    struct key_range manifest = {.key = api_bytes(release_manifest_key(release, arena))};
+    size_t keys = 0;
+    int64_t listed;
+    int rc = retention_check_locks(plan->import->client, release, &listed, err);
+
+    if (rc != 0) {
+        return rc == ERR_UNSAFE ? 0 : rc;
+    }
+    plan->freed_releases++;
+    rc = free_range(plan, check, key_range_of_prefix(release, arena), &keys, err);
+    return rc == 0 ? free_range(plan, check, manifest, &keys, err) : rc;
 }
 
 /* Is the release stored, and not among those that are deleted early? */
@@ -131,7 +150,7 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
     struct retention retention;
     struct slice target = {0};
     struct slice *expired = NULL;
-    size_t n = 0, keys = 0;
+    size_t n = 0;
     int rc = retention_open(&retention, import->session, import->options->prefix,
                             plan->pointers.revision, err);
 
@@ -146,16 +165,12 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
     while (rc == 0 && n > 0 && plan->n_freed + 2 <= max &&
            preflight_quotas(check, NULL) != 0) {
         struct slice release = expired[--n];
-        struct key_range manifest = {.key =
-                                         api_bytes(release_manifest_key(release, arena))};
 
         if (plan->atomic ||
             (!slice_eq(release, target) &&
              !catalog_is_live(&plan->pointers,
                               release_id_of(&plan->pointers.layout, release)))) {
-            rc = free_range(plan, check, key_range_of_prefix(release, arena), &keys, err);
-            rc = rc == 0 ? free_range(plan, check, manifest, &keys, err) : rc;
-            plan->freed_releases++;
+            rc = free_release(plan, check, release, err);
         }
     }
     if (rc == 0) {
@@ -174,6 +189,9 @@ static int free_plain(struct import_plan *plan, struct preflight *check, size_t 
     struct owned owned;
     int rc = owned_find(&owned, import->client, &import->layout, &nothing, arena, err);
 
+    if (rc == 0) {
+        rc = owned_exclude_locks(&owned, import->client, err);
+    }
     /* The new release is not among the plain keys. */
     owned_add_key(&owned, import_key(plan->release, &import->tree->files[0], arena));
     owned.ranges.n = 0;
@@ -181,8 +199,12 @@ static int free_plain(struct import_plan *plan, struct preflight *check, size_t 
     for (size_t i = 0; rc == 0 && i < owned.ranges.n && plan->n_freed < max; i++) {
         struct key_range range = {api_bytes(owned.ranges.items[i].from),
                                   api_bytes(owned.ranges.items[i].to)};
+        size_t before = plan->freed_keys;
 
         rc = free_range(plan, check, range, &plan->freed_keys, err);
+        if (plan->freed_keys == before) { /* such as the gap between two waiters */
+            plan->n_freed--;
+        }
     }
     return rc;
 }

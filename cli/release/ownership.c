@@ -7,6 +7,8 @@
 
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
+#include "cli/print/print_ops.h"
+#include "cli/release/lock_lookup.h"
 
 static void add(struct owned *owned, struct owned_list *list, struct slice from,
                 struct slice to)
@@ -158,5 +160,26 @@ int owned_find(struct owned *owned, struct client *client, const struct layout *
     }
     pages_close(&pages);
     owned_end(owned);
+    return rc;
+}
+
+int owned_exclude_locks(struct owned *owned, struct client *client, struct err *err)
+{
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    int rc = 0;
+
+    pages_open_keys(&pages, client, owned->layout->base, owned->revision, owned->arena);
+    while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
+            enum lock_state state;
+
+            rc = lock_lookup_listed(client, page, i, &state, err);
+            if (rc == 0 && state != LOCK_STATE_NONE) {
+                exclude_key(owned, arena_dup(owned->arena, api_slice(page->kvs[i]->key)));
+            }
+        }
+    }
+    pages_close(&pages);
     return rc;
 }

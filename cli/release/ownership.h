@@ -42,6 +42,10 @@ struct owned {
 int owned_find(struct owned *owned, struct client *client, const struct layout *layout,
                const struct tree *tree, struct arena *arena, struct err *err);
 
+/* Also excludes the state of locks (lock_state.h), for a caller that deletes whole
+ * ranges. It takes effect in the next owned_end. */
+int owned_exclude_locks(struct owned *owned, struct client *client, struct err *err);
+
 /* The steps of owned_find. Pass each key under the prefix, in order. */
 void owned_begin(struct owned *owned, const struct layout *layout,
                  const struct tree *tree, struct arena *arena);

@@ -3,10 +3,15 @@
  * target of a rollback that skips rejected releases. */
 #include "cli/release/retention.h"
 
+#include <stdlib.h>
+
 #include "base/limits.h"
+#include "cli/errors.h"
 #include "cli/files/json_text.h"
 #include "cli/pages.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/quote.h"
+#include "cli/release/lock_lookup.h"
 #include "cli/release/rollback.h"
 #include "cli/release/switching.h"
 
@@ -141,6 +146,60 @@ void retention_close(struct retention *retention)
     retention->reported = NULL;
 }
 
+static int refuse_locked(struct slice key, struct err *err)
+{
+    char *name = quote_unless_plain(key);
+
+    err_set(err, ERR_UNSAFE,
+            "%s belongs to a lock or a --once-per job; give that a name outside the "
+            "releases, and delete the key if it remains",
+            name);
+    free(name);
+    return ERR_UNSAFE;
+}
+
+/* A release that was made from an export has copies of records among its files. */
+static int check_record(struct client *client, struct slice release, struct slice key,
+                        int64_t n_keys, struct arena *arena, struct err *err)
+{
+    struct release_manifest manifest;
+    int rc = release_manifest_read(client, release, 0, arena, &manifest, err);
+
+    if (rc != 0 || (manifest.valid && n_keys <= manifest.files)) {
+        return rc;
+    }
+    return refuse_locked(key, err);
+}
+
+int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
+                          struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    int rc = 0;
+
+    *rev = 0;
+    pages_open_keys(&pages, client, release, 0, &arena);
+    while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        *rev = page->header != NULL ? page->header->revision : 0;
+        for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
+            struct slice key = api_slice(page->kvs[i]->key);
+            enum lock_state state;
+
+            rc = lock_lookup_listed(client, page, i, &state, err);
+            if (rc == 0 && state == LOCK_STATE_ENTRY) {
+                rc = refuse_locked(key, err);
+            } else if (rc == 0 && state == LOCK_STATE_RECORD) {
+                rc = check_record(client, release, key, page->count, &arena, err);
+            }
+        }
+    }
+    pages_close(&pages);
+    arena_close(&arena);
+    return rc;
+}
+
 int retention_delete(struct client *client, const struct layout *layout,
                      struct slice release, int64_t rev, bool *done, struct err *err)
 {
@@ -149,13 +208,17 @@ int retention_delete(struct client *client, const struct layout *layout,
     struct key_range pointers = key_range_of_prefix(layout->current, &arena);
     Etcdserverpb__TxnResponse *res;
     struct txn_build txn;
-    int rc;
+    int64_t listed;
+    int rc = retention_check_locks(client, release, &listed, err);
 
     txn_build_init(&txn, &arena);
+    txn_build_if_unchanged(&txn, release, api_slice(files.range_end), listed);
     txn_build_if_unchanged(&txn, layout->current, api_slice(pointers.range_end), rev);
     txn_build_del(&txn, release, api_slice(files.range_end));
     txn_build_del(&txn, release_manifest_key(release, &arena), slice_of(NULL, 0));
-    rc = client_call(client, &client_txn, &txn.request.base, &arena, &res, err);
+    if (rc == 0) {
+        rc = client_call(client, &client_txn, &txn.request.base, &arena, &res, err);
+    }
     *done = rc == 0 && res->succeeded;
     arena_close(&arena);
     return rc;

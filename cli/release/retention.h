@@ -30,7 +30,13 @@ struct slice *retention_expired(const struct retention *retention, struct slice 
 
 void retention_close(struct retention *retention);
 
-/* Deletes files and manifest. *done is false if a pointer changed after rev. */
+/* Returns ERR_UNSAFE if deleting the release would damage a lock (lock_state.h). *rev is
+ * the revision at which its keys were listed. */
+int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
+                          struct err *err);
+
+/* Deletes files and manifest. *done is false if a pointer changed after rev, or the
+ * release during the call. Also returns the errors of retention_check_locks. */
 int retention_delete(struct client *client, const struct layout *layout,
                      struct slice release, int64_t rev, bool *done, struct err *err);
 

@@ -17,7 +17,7 @@
 #define TXN_BUILD_OP_OVERHEAD 64
 
 /* Conditions that there is room for. */
-#define TXN_BUILD_COMPARES 8
+#define TXN_BUILD_COMPARES LIMIT_TXN_OPS
 
 struct txn_build {
     Etcdserverpb__TxnRequest request;

@@ -1,0 +1,134 @@
+/* Entries are recognized as the server does (kv/lock/lock.h), by name and lease. A
+ * period's record (run/period.h) has no such mark, so its value must be plausible too. */
+#include "cli/release/lock_state.h"
+
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/limits.h"
+#include "cli/files/layout.h"
+#include "cli/print/quote.h"
+
+#define FORCED_PREFIX    "_kvd/lock-released/"
+#define ENTRY_NAME_MAX   (64 + LIMIT_LOCK_HOLD_NAME) /* after the last slash */
+#define UNIX_TIME_DIGITS 10
+#define PERIOD_MIN_S     1500000000 /* July 2017 */
+#define PERIOD_AHEAD_S   31536000   /* a year, for clocks that differ */
+#define KEY_SHOWN        100
+
+/* Returns 0 if the text is no Unix time. */
+static int64_t unix_time_of(struct slice text)
+{
+    int64_t seconds = 0;
+
+    if (text.len != UNIX_TIME_DIGITS) {
+        return 0;
+    }
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] < '0' || text.ptr[i] > '9') {
+            return 0;
+        }
+        seconds = seconds * 10 + (text.ptr[i] - '0');
+    }
+    return seconds;
+}
+
+/* The bounds exempt settings such as retention.period=2592000000, in milliseconds. */
+static bool sets_period_back(struct key_state now, struct key_state next)
+{
+    int64_t recorded_s = unix_time_of(now.value);
+
+    if (now.lease != 0 || recorded_s < PERIOD_MIN_S ||
+        recorded_s - PERIOD_AHEAD_S > time(NULL)) {
+        return false;
+    }
+    return next.lease != 0 || unix_time_of(next.value) < recorded_s;
+}
+
+struct key_state key_state_of_message(const Mvccpb__KeyValue *kv)
+{
+    if (kv == NULL) {
+        return KEY_ABSENT;
+    }
+    return (struct key_state){true, slice_of(kv->value.data, kv->value.len), kv->lease};
+}
+
+struct key_state key_state_of_kv(const struct kvd_kv *kv)
+{
+    if (kv == NULL) {
+        return KEY_ABSENT;
+    }
+    return (struct key_state){true, slice_of(kv->value.ptr, kv->value.len), kv->lease};
+}
+
+enum lock_state lock_state_check(struct slice key, struct key_state now,
+                                 struct key_state next)
+{
+    if (lock_state_is_entry(key, now.lease) || lock_state_is_entry(key, next.lease)) {
+        return LOCK_STATE_ENTRY;
+    }
+    /* Without this record, a waiter that was removed could join the queue again. */
+    if (now.exists && slice_starts_with(key, slice_str(FORCED_PREFIX))) {
+        return LOCK_STATE_RECORD;
+    }
+    if (lock_state_has_period_name(key) && sets_period_back(now, next)) {
+        return LOCK_STATE_RECORD;
+    }
+    return LOCK_STATE_NONE;
+}
+
+int64_t lock_state_named_lease(struct slice key)
+{
+    const uint8_t *slash = key.len > 0 ? memrchr(key.ptr, '/', key.len) : NULL;
+    size_t len = slash != NULL ? (size_t)(key.ptr + key.len - slash) - 1 : 0;
+    char name[ENTRY_NAME_MAX] = "";
+    char canonical[sizeof("-8000000000000000")];
+    char *suffix;
+    int64_t lease;
+
+    if (len == 0 || len >= sizeof(name) || memchr(slash + 1, '\0', len) != NULL) {
+        return 0;
+    }
+    memcpy(name, slash + 1, len);
+    lease = strtoll(name, &suffix, 16);
+    if (*suffix != '\0' && strcmp(suffix, ".shared") != 0 &&
+        fnmatch(".slots-[1-9]*.?*", suffix, 0) != 0) {
+        return 0;
+    }
+    *suffix = '\0';
+    (void)snprintf(canonical, sizeof(canonical), "%s%" PRIx64, lease < 0 ? "-" : "",
+                   lease < 0 ? -(uint64_t)lease : (uint64_t)lease);
+    return strcmp(name, canonical) == 0 ? lease : 0;
+}
+
+bool lock_state_is_entry(struct slice key, int64_t lease)
+{
+    return lease != 0 && lock_state_named_lease(key) == lease;
+}
+
+bool lock_state_has_period_name(struct slice key)
+{
+    return slice_ends_with(key, ".period");
+}
+
+void lock_skips_add(struct lock_skips *skips, struct slice key)
+{
+    if (skips->n++ == 0) {
+        skips->first = key;
+    }
+}
+
+void lock_skips_print(const struct lock_skips *skips)
+{
+    char *first;
+
+    if (skips->n == 0) {
+        return;
+    }
+    first = plain_text(skips->first, KEY_SHOWN);
+    fprintf(stderr, "skipped %zu key%s of locks, elections or --once-per jobs (%s%s)\n",
+            skips->n, skips->n == 1 ? "" : "s", first, skips->n == 1 ? "" : ", ...");
+    free(first);
+}
