@@ -210,7 +210,7 @@ static struct recover_key key_of(const struct load_pair *pair)
 static void drop_leases(struct load_pairs *pairs)
 {
     for (size_t i = 0; i < pairs->n; i++) {
-        if (!lock_state_is_entry(pairs->items[i].key, pairs->items[i].lease)) {
+        if (!lock_state_resembles_entry(pairs->items[i].key, pairs->items[i].lease)) {
             pairs->items[i].lease = 0;
         }
     }

@@ -19,31 +19,27 @@ static bool is_record(struct slice key)
            slice_ends_with(key, LAYOUT_HOSTS ".sync");
 }
 
-static bool is_leased(const Mvccpb__KeyValue *kv)
+static enum exact_action decide(struct slice key, struct key_state then,
+                                struct key_state now)
 {
-    return kv != NULL && kv->lease != 0;
-}
-
-static enum exact_action decide(struct slice key, const Mvccpb__KeyValue *then,
-                                const Mvccpb__KeyValue *now)
-{
-    enum lock_state state =
-        lock_state_check(key, key_state_of_message(now), key_state_of_message(then));
-
-    if (is_leased(then) || is_leased(now)) {
-        return state == LOCK_STATE_ENTRY ? EXACT_LOCK : EXACT_LEASED;
+    if (lock_state_resembles_entry(key, then.lease) ||
+        lock_state_resembles_entry(key, now.lease)) {
+        return EXACT_LOCK;
     }
-    if (then != NULL && now != NULL &&
-        slice_eq(api_slice(then->value), api_slice(now->value))) {
+    if (then.lease != 0 || now.lease != 0) {
+        return EXACT_LEASED;
+    }
+    if (then.exists && now.exists && slice_eq(then.value, now.value)) {
         return EXACT_UNCHANGED;
     }
-    if (state == LOCK_STATE_RECORD || is_record(key)) {
+    if (lock_state_check(key, now, then) != LOCK_STATE_NONE ||
+        lock_state_resembles_period(key, now, then) || is_record(key)) {
         return EXACT_RECORD;
     }
-    if (then == NULL) {
+    if (!then.exists) {
         return EXACT_DELETE;
     }
-    return now == NULL ? EXACT_CREATE : EXACT_OVERWRITE;
+    return now.exists ? EXACT_OVERWRITE : EXACT_CREATE;
 }
 
 static struct slice after(struct slice prefix, struct slice key)
@@ -71,7 +67,8 @@ static int visit(struct exact_diff *diff, const Mvccpb__KeyValue *then,
         return err_set(err, KVD_INVALID,
                        "a key equals the prefix, so --to-prefix cannot be empty");
     }
-    change.action = decide(change.key, then, now);
+    change.action =
+        decide(change.key, key_state_of_message(then), key_state_of_message(now));
     return diff->visit(diff->owner, &change, err);
 }
 

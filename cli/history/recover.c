@@ -83,6 +83,8 @@ static int decide(struct recover *recover, const struct recover_key *key,
         *out = RECOVER_UNCHANGED;
     } else if (now != NULL && !recover->overwrite) {
         *out = RECOVER_KEPT;
+    } else if (lock_state_resembles_entry(slice_from(key->key), key->lease)) {
+        *out = RECOVER_LOCK;
     } else if (state != LOCK_STATE_NONE) {
         *out = state == LOCK_STATE_ENTRY ? RECOVER_LOCK : RECOVER_RECORD;
     } else {

@@ -18,17 +18,17 @@
 #define PERIOD_AHEAD_S   31536000   /* a year, for clocks that differ */
 #define KEY_SHOWN        100
 
-/* Returns 0 if the text is no Unix time. */
+/* Returns -1 if the text is no Unix time. */
 static int64_t unix_time_of(struct slice text)
 {
     int64_t seconds = 0;
 
     if (text.len != UNIX_TIME_DIGITS) {
-        return 0;
+        return -1;
     }
     for (size_t i = 0; i < text.len; i++) {
         if (text.ptr[i] < '0' || text.ptr[i] > '9') {
-            return 0;
+            return -1;
         }
         seconds = seconds * 10 + (text.ptr[i] - '0');
     }
@@ -111,6 +111,27 @@ bool lock_state_is_entry(struct slice key, int64_t lease)
 bool lock_state_has_period_name(struct slice key)
 {
     return slice_ends_with(key, ".period");
+}
+
+bool lock_state_resembles_entry(struct slice key, int64_t lease)
+{
+    size_t len = key.len;
+
+    for (size_t i = key.len; i > 0 && key.ptr[i - 1] != '/'; i--) {
+        if (key.ptr[i - 1] == '.') {
+            len = i - 1;
+        }
+    }
+    return lock_state_is_entry(slice_of(key.ptr, len), lease);
+}
+
+bool lock_state_resembles_period(struct slice key, struct key_state now,
+                                 struct key_state next)
+{
+    int64_t next_s = unix_time_of(next.value);
+
+    return lock_state_has_period_name(key) && (!next.exists || next_s >= 0) &&
+           next_s < unix_time_of(now.value);
 }
 
 void lock_skips_add(struct lock_skips *skips, struct slice key)

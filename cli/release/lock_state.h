@@ -43,6 +43,13 @@ bool lock_state_is_entry(struct slice key, int64_t lease);
 /* Whether the key is a period's record, provided that it has a suitable value. */
 bool lock_state_has_period_name(struct slice key);
 
+/* For compatibility with 0.7.0, load and recover also skip NAME/<its lease>.ANYTHING, and
+ * --prune and --exact keep any ten digits in NAME.period from being lowered or deleted.
+ * Other commands must not use these. */
+bool lock_state_resembles_entry(struct slice key, int64_t lease);
+bool lock_state_resembles_period(struct slice key, struct key_state now,
+                                 struct key_state next);
+
 /* The keys that a command has skipped. `first` is borrowed. */
 struct lock_skips {
     size_t n;

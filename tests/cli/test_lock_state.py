@@ -31,6 +31,8 @@ SETTINGS = {"a": ("2", 0), "z": ("2", 0), "billing.period": ("30", 0), "list/0":
             "retention.period": ("7776000000", 0), "poll.period": ("1000000000", 0),
             "started": (LATER, 0), f"hashes/{LEASE:x}": ("x", 0)}
 ORDINARY = (*SETTINGS, *REGISTRATIONS)
+# load --prune and recover --exact take any ten digits for a period.
+PRUNED = tuple(SETTINGS.keys() - {"retention.period", "poll.period"})
 SKIPPED = "skipped %d keys? of locks"
 
 
@@ -51,7 +53,7 @@ ROWS = (
     Row("import", "full; $K conf --prefix $P --prune --release", ORDINARY, SKIPPED % 8),
     Row("import", "kvctl export e --prefix $P --rev $OLD; $K e --prefix $P", ("a",), SKIPPED % 3),
     Row("load", "$K a.env --prefix $P --overwrite", ("a",), "stay in the cluster: 6 "),
-    Row("load", "$K a.env --prefix $P --prune", (*SETTINGS,), "6 lock.*2 records"),
+    Row("load", "$K a.env --prefix $P --prune", PRUNED, "7 lock.*4 records"),
     Row("load", "kvctl dump $P/ --rev $OLD | $K - --overwrite", ("a",), "2 lock.*1 records"),
     Row("load", "kvctl dump $P/ --rev $OLD | $K - --overwrite --leased-keys permanent", ("a",),
         "2 lock.*1 records"),
@@ -63,7 +65,9 @@ ROWS = (
         ("job.period",)),
     Row("recover", "$K $P/ --rev $OLD", (), "1 skipped as lock"),
     Row("recover", "$K $P/ --rev $OLD --overwrite", ("a",), "2 skipped as lock.*1 skipped as rec"),
-    Row("recover", "$K $P/ --rev $OLD --exact", (*SETTINGS,), "7 skipped: lock.*2 skipped: rec"),
+    Row("recover", "$K $P/ --rev $OLD --exact", PRUNED, "8 skipped: lock.*4 skipped: rec"),
+    Row("recover", "kvctl del --prefix $P/services/; $K $P/ --rev $NEW", (*REGISTRATIONS,),
+        "recovered 2 of.*1 skipped as lock"),
     Row("undo", "$K $NEW --prefix $P/", ORDINARY, SKIPPED % 9),
     Row("undo", "$K $NEW --prefix $P/ --dry-run", (), ": 11 keys.*" + SKIPPED % 9),
     Row("undo", "$K $NEW --prefix $P/lock/", (), "no key restored"),
