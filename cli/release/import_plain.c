@@ -244,7 +244,7 @@ static int merge_range(struct merge *m, const struct owned_range *range, int64_t
 static void add_conditions(struct merge *m, const struct owned *owned)
 {
     const struct owned_range *ranges = owned->ranges.items;
-    size_t n = owned->ranges.n < COMPARES_MAX ? owned->ranges.n : CONDITIONS_MAX;
+    size_t n = owned->ranges.n < COMPARES_MAX ? owned->ranges.n : COMPARES_MAX;
 
     for (size_t i = 0; i < n; i++) {
         size_t last = i + 1 < n ? i : owned->ranges.n - 1;

@@ -230,6 +230,12 @@ class Corners(Case):
                         break
                 self.assertGreater(request, 2)
 
+    @manual("the relay reads the requests")
+    def test_writes_under_a_nested_prefix_do_not_stop_an_import(self):
+        self.must("for name in b c d e; do kvctl import conf --prefix $P/$name --release; done")
+        self.relay.on_request = lambda _: self.store({"c/" + HOLDER: ("", LEASE)})
+        self.assertIn("1 created", self.must("kvctl --context relay import conf --prefix $P"))
+
     def test_more_locks_than_a_transaction_has_operations(self):
         self.store(SETTINGS)
         for batch in range(3):
