@@ -4,6 +4,7 @@
  * order. The state is MARK_COPYING throughout. */
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "cli/mirror/advance_revision.h"
 #include "cli/mirror/apply.h"
 #include "cli/mirror/continuity.h"
@@ -220,6 +221,7 @@ int copy_run(struct mirror *m, struct err *err)
                         .prefix = mark_prefix(m->scope.from)};
     int rc;
 
+    CHECK(m->mark.parked.n == 0);
     m->report.phase = PHASE_COPYING;
     mark.own_ttl = m->mark.own_ttl;
     mark.revision = m->from.revision;

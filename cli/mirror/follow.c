@@ -24,7 +24,7 @@ struct follow {
     struct arena arena; /* holds their keys */
 };
 
-/* Drops the leases that ended on both sides while their keys were in transit. The
+/* Replaces the leases that ended on both sides while their keys were in transit. The
  * deletions of those keys follow. */
 static int drop_ended_leases(struct follow *f, struct err *err)
 {

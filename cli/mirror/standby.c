@@ -6,6 +6,7 @@
 #include "api/cluster_version.h"
 #include "api/standby.h"
 #include "cli/lib/refusal.h"
+#include "cli/mirror/state.h"
 #include "upgrade.pb-c.h"
 
 #define ACTION(name) ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__##name
@@ -100,6 +101,10 @@ int standby_begin(struct mirror *m, struct err *err)
     int rc = standby_is_active(&m->to, &active, err);
 
     if (rc != 0 || active) {
+        return rc;
+    }
+    rc = state_check_cutover(m, err); /* a cutover may have opened the target */
+    if (rc != 0) {
         return rc;
     }
     m->must_compare = true;
