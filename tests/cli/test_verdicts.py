@@ -249,6 +249,33 @@ class Rollbacks(VerdictCase):
             self.rollback("v3")
             self.assertEqual(self.pointer(), target, reports)
 
+    def crashes(self):
+        listed = json.loads(self.out("release", "list", self.prefix, "-w", "json"))["releases"]
+        return {one["id"]: one["crashed"] for one in listed if "crashed" in one}
+
+    def test_crashes_are_reported_and_change_no_target(self):
+        self.publish("v1", "v2")
+        self.put_report("down", "", "v2", "failed", failures=1)
+        self.put_report("loop", "v2", "v2", "runs", failures=2)
+        self.put_report("retrying", "", "v2", "runs", trying="v2", failures=1)
+        self.put_report("restarted", "v2", "v2", "runs", failures=1)
+        self.put_report("reverted", "v1", "v2", "failed", failures=1)
+        self.put_report("down-before", "", "v1", "failed", failures=3)
+        self.publish("v3")
+        self.out("del", "--prefix", self.prefix + ".hosts/")
+        self.assertEqual(self.crashes(), {"v2": 3})
+        self.assertRegex(self.out("release", "list", self.prefix), r"v2 .*, crashed on 3 hosts\n")
+        self.assertIn("had crashed with v2 on 3 hosts", self.rollback("v3"))
+        self.assertEqual(self.pointer(), "v2")
+        self.publish("v4")
+        self.assertIn("had crashed with v2 on 3 hosts", self.rollback())
+        self.assertNotIn("had crashed", self.rollback("v2"))
+        self.assertEqual(self.pointer(), "v1")
+
+        self.out("release", "delete", self.prefix, "v2", "--force")
+        self.assertEqual(self.release("v2", "port=other\n").returncode, OK)
+        self.assertEqual(self.crashes(), {})
+
     def test_only_the_named_release_is_withdrawn(self):
         self.publish("v1", "v8", "v9", "v10")
         self.out("release", "delete", self.prefix, "v1")

@@ -198,6 +198,7 @@ class Console(unittest.TestCase):
     def test_releases_and_hosts(self):
         folder = os.path.join(self.cluster.folder, "conf")
         os.makedirs(folder, exist_ok=True)
+        self.member.client.put(b"/app.hosts/web-1", b'{"wanted":"v0","state":"failed"}')
         for release, port in (("v0", 80), ("v1", 443)):
             with open(os.path.join(folder, "a.conf"), "w", encoding="ascii") as file:
                 file.write("port = %d" % port)
@@ -208,6 +209,8 @@ class Console(unittest.TestCase):
             "why": "unknown directive <b>"}).encode())
         self.page.open(self.member, "releases")
         self.page.sees("port 443", "live", "refused v1", "unknown directive <b>")
+        self.page.open(self.member, "releases//app")
+        self.page.sees("crashed on 1 host")
         self.page.open(self.member, "releases//app/releases/v1")
         self.page.sees("v1 compared with v0", "a.conf", "port = 80", "port = 443")
 

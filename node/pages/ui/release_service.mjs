@@ -101,6 +101,8 @@ export function serviceView(app, prefix) {
     function drawRelease(id) {
         const manifest = manifests.get(id);
         const n = running(hosts, id);
+        const pointers = [...(service.pointers ?? [])].filter(([, live]) => live === id);
+        const crashed = pointers.length > 0 ? 0 : store.crashedHosts(service, id);
         const facts = ({files, bytes}) =>
             " " + counted(Number(files) || 0, "file") + ", " + sizeOf(Number(bytes) || 0);
         return h(
@@ -110,9 +112,8 @@ export function serviceView(app, prefix) {
             h(
                 "td",
                 {},
-                [...(service.pointers ?? [])].map(
-                    ([who, live]) => live === id && pointerBadge(who),
-                ),
+                pointers.map(([who]) => pointerBadge(who)),
+                crashed > 0 && badge("warn", "crashed on " + counted(crashed, "host")),
             ),
             h("td", {}, n > 0 && counted(n, "host")),
             h("td", {class: "when"}, ago(manifest?.atMs)),

@@ -180,6 +180,21 @@ export function releaseFinder(prefix, ranges, read = readPage) {
     return {...scan, ids};
 }
 
+// The highest number of hosts whose program was crashing with a release at a switch, as in kvctl
+// release list. The count restarts when the ID names other files.
+export function crashedHosts({log}, id) {
+    const entryOf = (list) => listOf(list).find((one) => bytesOf(one?.release) === id);
+    let most = 0;
+    let sum = "";
+    for (const {outcomes, pointers} of [...log].reverse()) {
+        const crashed = entryOf(outcomes)?.crashed;
+        const next = stringOf(entryOf(pointers)?.sha256) || sum;
+        most = sum && next !== sum ? 0 : Math.max(most, Number.isInteger(crashed) ? crashed : 0);
+        sum = next;
+    }
+    return most;
+}
+
 // The manifest of a release, with its author and time; null if it has none.
 export async function readManifest(prefix, id) {
     const key = btoa(prefix + "/releases/" + id + ".json");

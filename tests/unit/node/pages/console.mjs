@@ -13,7 +13,7 @@ const {finder} = await from("find");
 const {assess, membersOf, timelineOf} = await from("health");
 const {compareFiles} = await from("release_files");
 const {isFailing, isSilent, verdictOf} = await from("release_verdict");
-const {readService, releaseFinder, serviceFinder} = await from("releases_read");
+const {crashedHosts, readService, releaseFinder, serviceFinder} = await from("releases_read");
 const {restorableOf} = await from("restorable");
 const {readAll} = await from("scan");
 
@@ -308,6 +308,16 @@ const tests = {
             const contact = {away: isSilent(age === null ? null : age * 1000)};
             assert.equal(verdictOf({...host, contact}), vector.verdict, vector.case);
         }
+    },
+
+    "the highest crash count stands until the ID names other files"() {
+        const live = (sha256) => ({pointers: [{release: "v2", sha256}]});
+        const seen = (crashed, release = "v2") => ({outcomes: [{release, crashed}]});
+        const count = (...records) => crashedHosts({log: records.reverse()}, "v2");
+        assert.equal(count(live("a"), seen(3), live("a"), seen(1), seen(9, "v1")), 3);
+        assert.equal(count(live("a"), seen(3), live("b"), seen(1)), 1);
+        assert.equal(count(seen(2), live("a"), live("")), 2);
+        assert.equal(count(seen("3"), seen(-1), {outcomes: [null], pointers: 7}), 0);
     },
 
     async "a stopped host is listed until its lease ends"() {
