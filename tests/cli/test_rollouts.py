@@ -328,7 +328,8 @@ class Convergence(RolloutCase):
         result = self.expect(0, "release", "status", self.prefix)
         self.assertIn(b"last report: failed with v1: no port", result.stdout)
         self.assertIn("kvctl del " + key, result.stderr.decode())
-        self.assertEqual(self.findings(), [])  # it may be a pod that never returns
+        finding, = self.findings()
+        self.assertRegex(finding, "^Warning: .*no port")  # it may be a pod that never returns
         self.out("del", key)
         self.status()
 

@@ -12,6 +12,7 @@ from support import cli as kvctl
 from cluster import eventually
 from support.cli import CONDITION, OK, run
 from support.cli_hosts import CHECK, HOST, RolloutCase
+from support.cli_servers import start_server
 
 
 class VerdictCase(RolloutCase):
@@ -129,6 +130,25 @@ class Reports(VerdictCase):
             doctor = json.loads(run(["doctor", "-w", "json"]).stdout)
             self.assertIn(remark, str(doctor))
             self.assertEqual(remark in str(doctor.get("warnings")), code == OK)
+
+    def test_doctor_warns_of_hosts_that_failed_and_went_away(self):
+        def warnings():
+            found = json.loads(self.out("doctor", "-w", "json")).get("warnings", [])
+            return [str(one) for one in found if self.prefix in str(one)]
+
+        client = self.enterContext(kvctl.using(self.enterContext(start_server()))).member.client
+        self.release("v1", "port=1\n")
+        for name, release, state in (("gone", "v1", "runs"), ("web-1", "", "failed"),
+                                     ("web-2", "", "failed")):
+            report = json.dumps(dict(release=release, wanted="v1", state=state))
+            # A report without a lease is that of an unreachable host.
+            client.put((self.prefix + ".hosts/" + name).encode(), report.encode())
+        warning, = warnings()
+        self.assertRegex(warning, "host-failed.*web-1 .*one of 2.* unreachable.* failed with v1")
+        self.status(OK)
+        self.expect(HOST, "release", "status", self.prefix, "--wait", "200ms")
+        self.out("del", "--prefix", self.prefix + ".hosts/web-")
+        self.assertEqual(warnings(), [])
 
 
 class Rollbacks(VerdictCase):
