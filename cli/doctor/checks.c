@@ -231,7 +231,9 @@ static void check_status(const struct checks *checks, const struct source *sourc
     if (status_has_yielded(status)) {
         findings_add(
             checks->out, FINDING_YIELDED,
-            mem_printf("%s has yielded to a recovery that dropped it", source->name));
+            mem_printf(
+                "%s has yielded to a recovery that dropped it; its revision is %" PRId64,
+                source->name, status->header != NULL ? status->header->revision : 0));
         return;
     }
     if (status->leader == 0) {

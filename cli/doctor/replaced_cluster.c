@@ -4,6 +4,7 @@
  * may have been reused. */
 #include "cli/doctor/replaced_cluster.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,26 +31,60 @@ struct addresses {
     size_t n;
 };
 
-static void report(struct findings *out, enum finding_kind kind, struct address address,
-                   const struct source *source, const char *what)
+static struct finding *report(struct findings *out, enum finding_kind kind,
+                              struct address address, const struct source *source,
+                              const char *what)
 {
     char *name = quote_unless_plain(slice_str(address.member->name));
     char when[LOCAL_TIME_TEXT] = "an unknown time";
+    struct finding *finding;
 
     local_time_text(address.recovery->at_ms, when);
-    findings_add(out, kind,
-                 mem_printf("%s (%s) belongs to the %s at %s, and %s", name,
-                            source->urls[0].text,
-                            address.recovery->n_originals > 0
-                                ? "original cluster, from which this test copy was made"
-                                : "old cluster that a recovery replaced",
-                            when, what));
+    finding = findings_add(
+        out, kind,
+        mem_printf("%s (%s) belongs to the %s at %s, and %s", name, source->urls[0].text,
+                   address.recovery->n_originals > 0
+                       ? "original cluster, from which this test copy was made"
+                       : "old cluster that a recovery replaced",
+                   when, what));
     free(name);
+    return finding;
 }
 
 #define RESUMED    "that cluster is running with a quorum"
 #define LEADERLESS "is running without a quorum"
-#define YIELDED    "has yielded"
+
+/* The status is NULL if the member did not return it. */
+static void report_yielded(struct findings *out, enum finding_kind kind,
+                           struct address address, const struct source *source,
+                           const Etcdserverpb__StatusResponse *status)
+{
+    int64_t kept = address.recovery->revision;
+    char *what;
+
+    if (status == NULL || status->header == NULL) {
+        what = mem_printf("has yielded. Its revision is unknown: if kvctl doctor on its "
+                          "machine shows one above %" PRId64
+                          ", the recovered cluster lacks some of its data",
+                          kept);
+        report(out, kind, address, source, what);
+        free(what);
+        return;
+    }
+    if (status->header->revision <= kept) {
+        report(out, kind, address, source, "has yielded");
+        return;
+    }
+    what =
+        mem_printf("has yielded. It has later writes that the recovered cluster lacks: "
+                   "its revision is %" PRId64 ", and the recovery kept revision %" PRId64,
+                   status->header->revision, kept);
+    report(out, kind, address, source, what)->advice =
+        "To keep those writes instead of the recovered cluster's, undo the recovery: see "
+        "docs/membership.md#undo-a-recovery. To give them up, run kvd join on its "
+        "machine, with a token from kvctl invite.";
+    free(what);
+}
 
 static bool is_resumed(const Kvd__V1__Recovery *recovery, const struct sources *sources,
                        enum quorum_sign (*sign_of)(const struct source *, uint64_t))
@@ -91,8 +126,9 @@ static void check_sources(const struct sources *sources, struct findings *out)
 
         if (source->replaced_by != NULL &&
             status_has_yielded(checkup_of(source)->status)) {
-            report(out, FINDING_YIELDED, (struct address){source->replaced_by, &member},
-                   source, YIELDED);
+            report_yielded(out, FINDING_YIELDED,
+                           (struct address){source->replaced_by, &member}, source,
+                           checkup_of(source)->status);
         } else if (source->replaced_by != NULL) {
             report(out, FINDING_OLD_CLUSTER,
                    (struct address){source->replaced_by, &member}, source,
@@ -285,6 +321,19 @@ static struct sighting ask_origin(struct source *source)
                : (struct sighting){0};
 }
 
+static const Etcdserverpb__StatusResponse *ask_status(struct source *source)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *res;
+    int rc;
+
+    if (source->members == NULL) {
+        return NULL; /* it would refuse this call too, after a delay */
+    }
+    rc = source_call(source, &client_status, &request.base, &res, &(struct err){0});
+    return rc == 0 ? res : NULL;
+}
+
 enum presence {
     PRESENCE_NONE,
     PRESENCE_UNKNOWN, /* a server that cannot be identified */
@@ -344,7 +393,7 @@ static void judge(const struct sources *sources, const struct sources *probes,
     bool is_copy = recovery->n_originals > 0;
 
     if (!is_copy && refusal_in(&probe->err) == REFUSAL_YIELDED) {
-        report(out, FINDING_YIELDED_APART, address, probe, YIELDED);
+        report_yielded(out, FINDING_YIELDED_APART, address, probe, ask_status(probe));
         return;
     }
     if (presence == PRESENCE_OLD_MEMBER && is_resumed(recovery, probes, sign_of_probe)) {

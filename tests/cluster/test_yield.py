@@ -89,6 +89,7 @@ class Machines(unittest.TestCase):
             for name in ("m2", "m3"):
                 self.assertRegex(output, name + " .*has yielded")
             self.assertNotRegex(output, "with a quorum|has no leader|can resume|firewall")
+            self.assertNotIn("later writes", output)
 
         stop(m1, m2, m3)
         self.cluster.start(m2, m3)  # nobody can repeat the proof
@@ -113,6 +114,7 @@ class Machines(unittest.TestCase):
         snapshot = os.path.join(self.cluster.folder, "snapshot.db")
         m1.kvctl("snapshot", "save", snapshot)
         app.kvctl("put", "later", "kept")
+        later = m1.client.get(b"later").mod_revision
         for member in (m2, m3):
             until("it has the write", lambda one=member: one.client.get(b"later"))
         stop(m1, m2, m3)
@@ -121,6 +123,12 @@ class Machines(unittest.TestCase):
         revision = m1.client.put(b"mistaken", b"lost")
         self.cluster.start(m2, m3)
         wait_yielded(m2, m3)
+        newcomer = self.cluster.login("newcomer")  # the old members reject its key
+        m1.kvctl("user", "grant-role", "newcomer", "root")
+        lacks = "later writes.* is %d, .*kept revision %d.*undo" % (later, later - 1)
+        for user, text in ((app, lacks), (m1, lacks), (m2, "its revision is %d" % later),
+                           (newcomer, "unknown.* above %d," % (later - 1))):
+            self.assertRegex(user.kvctl("doctor", check=False).stdout, "m2 .*has yielded.*" + text)
 
         stop(m1)
         output = m3.kvctl("member", "survivors").stdout
