@@ -47,6 +47,7 @@ THIRD = (
     "unit/node/rpc/rpc_range_stream",
     # Long runs under faults.
     "chaos/clients", "chaos/delay", "chaos/queue", "cluster/drills", "cluster/lease_bounds",
+    "cluster/cutover_faults",
     "cluster/store_life", "cluster/watch_streams", "interop/mirror", "lib/go_faults",
     "power/cuts",
     # Large amounts of data or load.

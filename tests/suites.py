@@ -45,6 +45,7 @@ UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
 BEFORE_EARLY_COMMIT = "93147cc2"  # 0.6.0
 BEFORE_STOP_RECORDS = "93147cc2"
 BEFORE_CLOSED_LEASES = "93147cc2"
+BEFORE_PARKED_KEYS = "c11b3cf7"  # 0.7.0
 BEFORE_CALLER = "93147cc2"  # its members do not tell the console who is calling
 LOWER_CLUSTER_VERSION = "93147cc2"  # the last release from which an upgrade needs finalization
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
@@ -275,7 +276,7 @@ def clusters(effort):
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
                  "LONG": LONG[effort], "DRILLS": DRILLS[effort], "LIVES": LIVES[effort],
                  "HAND_OVERS": HAND_OVERS[effort]}
-    limits = {"cluster/store_life": 7200} if effort == "soak" else {}
+    limits = {"cluster/store_life": 7200} if effort == "soak" else {"cluster/cutover_faults": 1800}
     found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
                     alone=short(source) == "cluster/floods")
              for source in sources("tests/cluster/test_*.py")]
@@ -470,6 +471,7 @@ def compatibility(effort):
     last = released()[-1]
     for name, commit, limit in (("early_commit", BEFORE_EARLY_COMMIT, 600),
                                 ("reports", BEFORE_STOP_RECORDS, 300),
+                                ("mixed_cutover", BEFORE_PARKED_KEYS, 600),
                                 ("user_leases", BEFORE_CLOSED_LEASES, 300)):
         found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, limit,
                             variables={"RELEASED": path("build/released", commit)},
