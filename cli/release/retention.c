@@ -158,17 +158,20 @@ static int refuse_locked(struct slice key, struct err *err)
     return ERR_UNSAFE;
 }
 
-/* A release that was made from an export has copies of records among its files. */
-static int check_record(struct client *client, struct slice release, struct slice key,
-                        int64_t n_keys, struct arena *arena, struct err *err)
+/* A release that was made from an export has copies of records among its files. A key is
+ * a file if it was written with the manifest, or if the release has no extra key. */
+static int check_record(struct client *client, struct slice release,
+                        const Mvccpb__KeyValue *kv, int64_t n_keys, struct arena *arena,
+                        struct err *err)
 {
     struct release_manifest manifest;
     int rc = release_manifest_read(client, release, 0, arena, &manifest, err);
 
-    if (rc != 0 || (manifest.valid && n_keys <= manifest.files)) {
+    if (rc != 0 || kv->mod_revision == manifest.revision ||
+        (manifest.valid && n_keys <= manifest.files)) {
         return rc;
     }
-    return refuse_locked(key, err);
+    return refuse_locked(api_slice(kv->key), err);
 }
 
 int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
@@ -184,14 +187,14 @@ int retention_check_locks(struct client *client, struct slice release, int64_t *
     while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         *rev = page->header != NULL ? page->header->revision : 0;
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
-            struct slice key = api_slice(page->kvs[i]->key);
+            const Mvccpb__KeyValue *kv = page->kvs[i];
             enum lock_state state;
 
             rc = lock_lookup_listed(client, page, i, &state, err);
             if (rc == 0 && state == LOCK_STATE_ENTRY) {
-                rc = refuse_locked(key, err);
+                rc = refuse_locked(api_slice(kv->key), err);
             } else if (rc == 0 && state == LOCK_STATE_RECORD) {
-                rc = check_record(client, release, key, page->count, &arena, err);
+                rc = check_record(client, release, kv, page->count, &arena, err);
             }
         }
     }

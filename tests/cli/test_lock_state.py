@@ -74,6 +74,7 @@ ROWS = (
     Row("release switch", "releases; $K $P v1"),
     Row("release rollback", "releases; $K $P"),
     Row("release delete", "releases; $K $P v1", (), "deleted v1"),
+    Row("release delete", "releases; kvctl put $P/releases/v1/b x; $K $P v1", (), "deleted v1"),
     Row("release delete", "releases; locked $K $P v1", (), "belongs to a lock", CONDITION),
     Row("release delete", "releases; kvctl lock $P/releases/v1/b --once-per 1h -- true; $K $P v1",
         (), "b.period belongs to", CONDITION),
