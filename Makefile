@@ -289,7 +289,7 @@ $(B)/kvd $(B)/kvctl:
 
 SONAME     := libkvd.so.$(firstword $(subst ., ,$(VERSION)))
 LIBKVD_USE := -lnghttp2 -lprotobuf-c -lssl -lcrypto -ljansson -lresolv -lpthread
-# What kvd_config needs besides cli/lib. tests/layers declares the same set.
+# What kvd_config needs besides cli/lib. tests/tools/layers declares the same set.
 SRC_config := $(wildcard cli/files/*.c) cli/pages.c cli/print/key_range.c cli/print/quote.c
 
 # One object of all that it needs, in which only the public functions are left global.
@@ -464,11 +464,11 @@ tests: servers $(B)/san/kvd $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim
        $(MUTATE_BIN) # what both test stages run
 
 layers: ## check #include lines against the layering rules
-	@tests/layers
+	@tests/tools/layers
 
 style: $(GEN_H) ## run the style checks and linters
-	@tests/style
-	@tests/lint
+	@tests/tools/style
+	@tests/tools/lint
 
 sim: $(B)/fail/sim ## run simulations; fail on a missed rare path [SEEDS=100000]
 	$(B)/fail/sim all --seeds $(SEEDS)
@@ -523,7 +523,7 @@ bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so all ## run benchmarks and
 	@$(if $(BENCH),,tests/bench/change_feed.py)
 
 check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
-	@tests/bare
+	@tests/tools/bare
 
 # ---- housekeeping ----------------------------------------------------------------------
 

@@ -7,9 +7,9 @@ import shutil
 import subprocess
 import time
 
-import kvctl
-import measure
-from measure import Load
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.harness import kvctl
 
 LIMIT_SECONDS = 120
 

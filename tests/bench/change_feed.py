@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Measures kvctl watch --batch on three members: change_feed.py [EVENTS].
 
 The feed delivers a backlog of puts, and then a copy of their keys, to a command that appends each
@@ -10,10 +10,9 @@ import subprocess
 import sys
 import time
 
-import support  # noqa: F401
-import kvctl
-from client import op_put
-from cluster import WRAPPER, Cluster, environment, eventually
+from tests.harness import kvctl
+from tests.harness.client import op_put
+from tests.harness.cluster import WRAPPER, Cluster, environment, eventually
 
 TARGET = 20000  # records per second
 PUTS_PER_REVISION = 10

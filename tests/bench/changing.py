@@ -3,9 +3,8 @@
 import statistics
 import time
 
-import cluster
-import kvctl
-from measure import Load
+from tests.bench.measure import Load
+from tests.harness import cluster, kvctl
 
 SETTLE_SECONDS = 1
 LIMIT_SECONDS = 60

@@ -16,13 +16,12 @@ from argparse import Namespace
 from collections import Counter
 from typing import Any, Iterator
 
-import measure
-import reconnect
-from cluster import WRAPPER, Member, eventually
-from measure import Load
-from secure import SecureClient
-from sharing import TIMEOUT_SECONDS, CarefulTeam, SharedClient, percentile
-from targets import WATCHED_SHARE, Result, Run, timing
+from tests.bench import measure, reconnect
+from tests.bench.measure import Load
+from tests.bench.sharing import TIMEOUT_SECONDS, CarefulTeam, SharedClient, percentile
+from tests.bench.targets import WATCHED_SHARE, Result, Run, timing
+from tests.harness.cluster import WRAPPER, Member, eventually
+from tests.harness.secure import SecureClient
 
 CONNECTIONS = 64
 GENERATORS_MAX = 8

@@ -2,8 +2,8 @@
 
 import threading
 
-import measure
-from measure import Load
+from tests.bench import measure
+from tests.bench.measure import Load
 
 POLL_SECONDS = 2
 VALUE_BYTES = 1000

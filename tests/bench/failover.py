@@ -3,9 +3,9 @@
 import statistics
 import time
 
-from client import Failed, etcdrpc
-from cluster import eventually
-from writers import Writers
+from tests.harness.client import Failed, etcdrpc
+from tests.harness.cluster import eventually
+from tests.harness.writers import Writers
 
 WRITERS = 32
 SETTLE_SECONDS = 0.3  # before a change, and after it

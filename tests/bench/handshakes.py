@@ -6,7 +6,7 @@ import socket
 import ssl
 import time
 
-import measure
+from tests.bench import measure
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"  # and empty SETTINGS
 

@@ -7,12 +7,11 @@ from typing import Callable, ContextManager, Iterator
 
 from etcd3 import etcdrpc
 
-import support  # noqa: F401
-import drivers
-import measure
-from cluster import Member
-from storage import DAY_SECONDS, LOCK_SECONDS, LOCK_TTL, LOCKS, repeat, written_bytes
-from targets import Result, Run
+from tests.bench import measure
+from tests.bench.storage import DAY_SECONDS, LOCK_SECONDS, LOCK_TTL, LOCKS, repeat, written_bytes
+from tests.bench.targets import Result, Run
+from tests.harness.cluster import Member
+from tests.lib import drivers
 
 # After the large writes of the setup, the 16th small one zeroes 256 KiB of the log. An idle member
 # repeats that less than hourly, but within the measured time it would count as 0.75 GB a day.

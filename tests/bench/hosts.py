@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Measures the time and cost of a rollout to many hosts: hosts.py [HOSTS [FILES [BYTES]]].
 
 Three members and all hosts run on this machine. Hosts are connections of one process that follow
@@ -14,10 +14,9 @@ import tempfile
 import time
 import urllib.request
 
-import support  # noqa: F401
-import kvctl
-from cluster import ROOT, WRAPPER, Cluster, environment
-from measure import build_with_libkvd
+from tests.bench.measure import build_with_libkvd
+from tests.harness import kvctl
+from tests.harness.cluster import ROOT, WRAPPER, Cluster, environment
 
 LIMIT = 300  # seconds for a release
 SENT = rb"\netcd_network_client_grpc_sent_bytes_total (\S+)"

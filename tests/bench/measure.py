@@ -7,7 +7,7 @@ import re
 import subprocess
 import time
 
-import ports
+from tests.harness import ports
 
 FOLDER = os.path.join(ports.ROOT, "build", "bench")
 LOAD = os.path.join(ports.ROOT, "build", "rel", "bench", "load")
@@ -139,8 +139,9 @@ def baseline(kind):
 
 def from_newest_etcd(program):
     """The path of "etcd" or "benchmark", which is built the first time."""
-    return subprocess.run([os.path.join(ports.ROOT, "tests", "newest-etcd"), program], check=True,
-                          stdout=subprocess.PIPE, text=True, timeout=1800).stdout.strip()
+    return subprocess.run([os.path.join(ports.ROOT, "tests/tools/newest-etcd"), program],
+                          check=True, stdout=subprocess.PIPE, text=True,
+                          timeout=1800).stdout.strip()
 
 
 def build_with_libkvd(name):
@@ -155,7 +156,7 @@ def build_with_libkvd(name):
 
 
 def tls_options(member):
-    """Of the load, when the member speaks TLS (tests/cluster/secure.py)."""
+    """Of the load, when the member speaks TLS (tests/harness/secure.py)."""
     if not hasattr(member, "pki"):
         return []
     return [word for option, name in (("--cacert", "ca.crt"), ("--cert", "root.crt"),

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Measures kvctl mirror, from Debian's etcd to kvd: mirror.py [KEYS [SECONDS]].
 
 First times the copy of a million keys, compared with etcdctl make-mirror running for SECONDS
@@ -11,11 +11,10 @@ import sys
 import threading
 import time
 
-import support  # noqa: F401
-import etcdctl
-import kvctl
-from api import Api
-from cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
+from tests.harness import kvctl
+from tests.harness.api import Api
+from tests.harness.cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
+from tests.interop import etcdctl
 
 KV = "etcdserverpb.KV/"
 OPS = 100

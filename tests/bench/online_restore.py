@@ -13,12 +13,11 @@ import subprocess
 import time
 from typing import Any
 
-import kvctl
-import measure
-from client import op_put
-from cluster import Cluster, Member, environment, eventually
-from measure import Load
-from support import archive
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.harness import archive, kvctl
+from tests.harness.client import op_put
+from tests.harness.cluster import Cluster, Member, environment, eventually
 
 PREFIX = b"/restore/"
 VALUE_BYTES = 4000

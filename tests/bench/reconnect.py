@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Many clients that reconnect together with mutual TLS: reconnect.py PORT PKI CLIENTS.
 
 Prints "ready", then repeats waves until standard input ends. In a wave every client drops its
@@ -20,9 +20,8 @@ import sys
 import time
 from typing import Iterator
 
-import support  # noqa: F401
-import hostile
-from wire import message
+from tests.harness import hostile
+from tests.harness.wire import message
 
 KEY = b"reconnect"  # its value is its name
 READ = hostile.opening() + hostile.request(b"/etcdserverpb.KV/Range", message((1, KEY)), 1)

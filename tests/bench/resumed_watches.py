@@ -11,11 +11,11 @@ from typing import Iterator
 
 from etcd3 import etcdrpc
 
-import measure
-from client import Client, op_put
-from cluster import Member
-from measure import Load
-from targets import LIMIT_SECONDS, Result, Run
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.bench.targets import LIMIT_SECONDS, Result, Run
+from tests.harness.client import Client, op_put
+from tests.harness.cluster import Member
 
 TXN_OPS = 100
 BUSY_KEYS = 10000

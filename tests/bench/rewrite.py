@@ -8,9 +8,9 @@ import argparse
 import concurrent.futures
 import time
 
-import measure
-from cluster import Member
-from measure import Load
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.harness.cluster import Member
 
 VALUE_BYTES = 400
 ROW_BYTES = 480

@@ -1,10 +1,10 @@
 """Latency in round trips between members. Relays delay the peer traffic, and one client beside
 the leader or a follower makes one call at a time."""
 
-import measure
-from cluster import Cluster, eventually
-from failover import find_leader
-from traces import DistantMember
+from tests.bench import measure
+from tests.bench.failover import find_leader
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.traces import DistantMember
 
 ROUND_TRIP_MS = 40
 EARLY_COMMIT = {"--early-commit": None}

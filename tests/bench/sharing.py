@@ -17,12 +17,11 @@ import time
 import grpc
 from etcd3 import etcdrpc
 
-import careless
-import kvctl
-import measure
-from client import Client, Failed, op_put
-from cluster import Cluster
-from wire import find, message
+from tests.bench import careless, measure
+from tests.harness import kvctl
+from tests.harness.client import Client, Failed, op_put
+from tests.harness.cluster import Cluster
+from tests.harness.wire import find, message
 
 MEMORY_MIB = 512
 # What kvd derives from a cgroup with that limit.

@@ -12,12 +12,12 @@ import time
 
 from etcd3 import etcdrpc
 
-import cluster
-import measure
-from client import Client, Failed
-from cluster import eventually
-from measure import Load
-from ports import ROOT
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.harness import cluster
+from tests.harness.client import Client, Failed
+from tests.harness.cluster import eventually
+from tests.harness.ports import ROOT
 
 SHIM = os.path.join(ROOT, "build", "rel", "chaos", "slow_disk.so")
 KEYS = 100000

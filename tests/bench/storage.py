@@ -4,8 +4,8 @@ import time
 
 from etcd3 import etcdrpc
 
-import measure
-from measure import Load
+from tests.bench import measure
+from tests.bench.measure import Load
 
 LIMIT_SECONDS = 120
 LOCKS = 30

@@ -7,12 +7,11 @@ import threading
 from argparse import Namespace
 from typing import Any
 
-import support  # noqa: F401
-import measure
-import secure
-from cluster import Cluster, Member
-from support.managed import ManagedCluster
-from targets import Result, Run, go_benchmark
+from tests.bench import measure
+from tests.bench.targets import Result, Run, go_benchmark
+from tests.harness import secure
+from tests.harness.cluster import Cluster, Member
+from tests.harness.managed import ManagedCluster
 
 USER = "bench"
 KEY = "bench/key"

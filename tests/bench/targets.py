@@ -9,11 +9,11 @@ import time
 from argparse import Namespace
 from typing import Any, Callable, NamedTuple
 
-import measure
-from client import op_put
-from cluster import Member
-from measure import Load
-from storage import MILLION, puts, uniform
+from tests.bench import measure
+from tests.bench.measure import Load
+from tests.bench.storage import MILLION, puts, uniform
+from tests.harness.client import op_put
+from tests.harness.cluster import Member
 
 Result = dict[str, Any]
 Run = Callable[[str, list[Member], Namespace], Result]

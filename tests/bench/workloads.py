@@ -9,25 +9,22 @@ import threading
 import time
 import urllib.request
 
-import cores
-import measure
-import round_trips
-import zookeeper
-from backups import back_up
-from changing import changing, replace_seconds
-from endurance import full_load
-from failover import hand_over, kill, leader_changes
-from handshakes import handshakes
-from held_locks import HELD_LOCKS
-from measure import Load
-from online_restore import online_restore
-from resumed_watches import RESUMED_WATCHES
-from rewrite import rewrite
-from sharing import SHARING
-from slow_disk import BUSY_SLOW_DISK, SLOW_DISK
-from storage import STORAGE
-from sustained import SUSTAINED
-from targets import TARGETS
+from tests.bench import cores, measure, round_trips, zookeeper
+from tests.bench.backups import back_up
+from tests.bench.changing import changing, replace_seconds
+from tests.bench.endurance import full_load
+from tests.bench.failover import hand_over, kill, leader_changes
+from tests.bench.handshakes import handshakes
+from tests.bench.held_locks import HELD_LOCKS
+from tests.bench.measure import Load
+from tests.bench.online_restore import online_restore
+from tests.bench.resumed_watches import RESUMED_WATCHES
+from tests.bench.rewrite import rewrite
+from tests.bench.sharing import SHARING
+from tests.bench.slow_disk import BUSY_SLOW_DISK, SLOW_DISK
+from tests.bench.storage import STORAGE
+from tests.bench.sustained import SUSTAINED
+from tests.bench.targets import TARGETS
 
 # Time for leases to be granted before they end together.
 EXPIRE_AFTER_SECONDS = 20

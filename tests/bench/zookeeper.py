@@ -15,10 +15,10 @@ import time
 from argparse import Namespace
 from typing import Any, Callable, Iterator, Optional
 
-import measure
-import ports
-from cluster import eventually
-from failover import LIMIT_SECONDS, SETTLE_SECONDS, WRITERS
+from tests.bench import measure
+from tests.bench.failover import LIMIT_SECONDS, SETTLE_SECONDS, WRITERS
+from tests.harness import ports
+from tests.harness.cluster import eventually
 
 Result = dict[str, Any]
 

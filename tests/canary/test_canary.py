@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Proves that the net has no hole: each kind of sanitizer finding turns a run red.
 
 Criterion alone stays green on undefined behaviour and on leaks; the build's flags, the
@@ -9,12 +9,10 @@ import os
 import re
 import sys
 
+from tests.runner import judge
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.dirname(HERE))
-
-import judge  # noqa: E402
-
 # program, what its output must match to be red for the right reason (None: stays green)
 CANARIES = (
     ("clean", None),

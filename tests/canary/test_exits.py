@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Tests that the cluster harness notices a member that crashes or exits."""
 
 import os
@@ -6,10 +6,8 @@ import resource
 import signal
 import unittest
 
-import support  # noqa: F401
-import exits
-import report
-from cluster import Cluster, eventually
+from tests.harness import exits, report
+from tests.harness.cluster import Cluster, eventually
 
 NEVER_SECONDS = 3600  # longer than the suite's time limit
 

@@ -1,15 +1,13 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Tests the judge of the test programs: nothing that went wrong may count as passed."""
 
 import os
 import sys
 
+from tests.runner import judge
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 TESTS = os.path.dirname(HERE)
-sys.path.insert(0, TESTS)
-
-import judge  # noqa: E402
-
 SYNTHESIS = "[====] Synthesis: Tested: %d | Passing: %d | Failing: %d | Crashing: 0"
 
 # name, output, exit code, passed and failed tests that must be counted

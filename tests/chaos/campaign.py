@@ -10,14 +10,11 @@ import random
 import shutil
 import time
 
-import delay_faults
-import disk_faults
-import faults
-import member_faults
-from crew import Crew
-from group import Group, READY_SECONDS, SEED_SECONDS
-from pace import PACE
-from setting import Setting
+from tests.chaos import delay_faults, disk_faults, faults, member_faults
+from tests.chaos.crew import Crew
+from tests.chaos.group import Group, READY_SECONDS, SEED_SECONDS
+from tests.chaos.setting import Setting
+from tests.harness.pace import PACE
 
 WRITABLE_SECONDS = 10
 WRITES_TO_BE_WELL = 20

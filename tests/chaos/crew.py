@@ -12,8 +12,8 @@ import subprocess
 import threading
 import time
 
-from group import Broken
-from pace import PACE
+from tests.chaos.group import Broken
+from tests.harness.pace import PACE
 
 REPORT_MS = 100
 PROGRESS = re.compile(r"(\d+) ok, (\d+) fail, (\d+) info, .* revision (\d+)")

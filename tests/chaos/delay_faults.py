@@ -8,8 +8,8 @@ after the first message of the new one.
 import itertools
 import time
 
-import member_faults
-from faults import Fault
+from tests.chaos import member_faults
+from tests.chaos.faults import Fault
 
 NEAR_MS = (15, 45)
 FAR_MS = (80, 200)  # a round trip stays below the shortest election timeout of a round

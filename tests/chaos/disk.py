@@ -15,7 +15,7 @@ import struct
 import subprocess
 import time
 
-from world import command
+from tests.chaos.world import command
 
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = 2

@@ -3,7 +3,7 @@
 import os
 import time
 
-from faults import Fault, named
+from tests.chaos.faults import Fault, named
 
 TURNS_SECONDS = 0.1
 

@@ -6,8 +6,8 @@ What is wrong is raised as Broken: a promise, and what was seen instead.
 import os
 import time
 
-from member import Member
-from pace import PACE
+from tests.chaos.member import Member
+from tests.harness.pace import PACE
 
 READY_SECONDS = 10
 SEED_SECONDS = 30  # the same for a member that fetches the whole state

@@ -10,10 +10,10 @@ import subprocess
 import tempfile
 import time
 
-import io_threads
-import world
-from disk import Disk
-from pace import PACE
+from tests.chaos import world
+from tests.chaos.disk import Disk
+from tests.harness import io_threads
+from tests.harness.pace import PACE
 
 PAGE_SECONDS = 2
 FREEZE_SECONDS = 5

@@ -8,7 +8,7 @@ import os
 import shutil
 import time
 
-from faults import Fault
+from tests.chaos.faults import Fault
 
 STOP_SECONDS = 15
 DISMISSED = "belongs to a former member"

@@ -5,9 +5,9 @@ import json
 import subprocess
 import time
 
-import kvctl
-from group import Broken
-from pace import PACE
+from tests.chaos.group import Broken
+from tests.harness import kvctl
+from tests.harness.pace import PACE
 
 USERS_PASSWORD = "chaos"  # tests/chaos/clients/caller.h
 CHANGE_SECONDS = 30       # includes the snapshot transfer to a new member

@@ -4,9 +4,9 @@ failpoints, and ways to hand leadership over and to change who is a member."""
 import os
 import subprocess
 
-import world
-from group import Broken
-from membership import Membership, USERS_PASSWORD
+from tests.chaos import world
+from tests.chaos.group import Broken
+from tests.chaos.membership import Membership, USERS_PASSWORD
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -88,7 +88,7 @@ class Setting:
 
     def move_leader(self, leader, target):
         """Asks for it; whether it came about is not promised while other things happen."""
-        from client import Client, Failed
+        from tests.harness.client import Client, Failed
         from etcd3 import etcdrpc
         with Client(leader.endpoint, MOVE_SECONDS) as client, \
                 Client(target.endpoint, MOVE_SECONDS) as other:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs every long-running client at once against members with TLS and authentication, injects one
 fault after another, and checks safety and liveness. rows() lists the clients.
 
@@ -27,21 +27,19 @@ import sys
 import time
 from typing import Optional
 
-import support  # noqa: F401
-import world
-import io_threads
-import secure
-from cluster import ROOT
-from fleet import faults
-from fleet.checks import Violation
-from fleet.closing import Closers
-from fleet.followers import Mirror, Rollout, Watchers
-from fleet.locks import Contest, Listeners
-from fleet.managed import Goal
-from fleet.row import Row, edit, recipe
-from fleet.run import Fault, Run, draw_plan, parse_plan
-from fleet.scripts import Registrations, Scripts
-from pace import PACE
+from tests.chaos import world
+from tests.chaos.fleet import faults
+from tests.chaos.fleet.checks import Violation
+from tests.chaos.fleet.closing import Closers
+from tests.chaos.fleet.followers import Mirror, Rollout, Watchers
+from tests.chaos.fleet.locks import Contest, Listeners
+from tests.chaos.fleet.managed import Goal
+from tests.chaos.fleet.row import Row, edit, recipe
+from tests.chaos.fleet.run import Fault, Run, draw_plan, parse_plan
+from tests.chaos.fleet.scripts import Registrations, Scripts
+from tests.harness import io_threads, secure
+from tests.harness.cluster import ROOT
+from tests.harness.pace import PACE
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 FLEET = os.path.join(HERE, "fleet")

@@ -1,17 +1,14 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The harness can fail: daemons with a planted bug are found, and said to be broken."""
 
 import os
 import subprocess
-import sys
 import unittest
+
+from tests.harness import report
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import report  # noqa: E402
-
 LIMIT_SECONDS = 400
 LYING_DISK = os.path.join(ROOT, "build", "rel", "chaos", "lying_disk.so")
 # Bits of enum kv_plant.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Eight producers in C, Go and Python append to a queue through kills, leadership transfers and
 partitions that are shorter than their deadline: no unknown outcome, no duplicate, no loss.
 
@@ -13,14 +13,11 @@ import subprocess
 import threading
 import unittest
 
-import support  # noqa: F401
-import world
-import drivers
-import kvctl
-import packages
-import report
-from client import Client
-from cluster import ROOT, Cluster, Member, eventually
+from tests.chaos import world
+from tests.harness import kvctl, report
+from tests.harness.client import Client
+from tests.harness.cluster import ROOT, Cluster, Member, eventually
+from tests.lib import drivers, packages
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FAULTS = int(os.environ.get("FAULTS", "5"))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The chaos harness does not prolong an outage, and reports how much of it followed the healing.
 
 The clock and the members are simulated.
@@ -11,12 +11,10 @@ import tempfile
 import unittest
 from unittest import mock
 
-import support  # noqa: F401
-import campaign
-import delay_faults
-import report
-from crew import Crew
-from group import READY_SECONDS, Group
+from tests.chaos import campaign, delay_faults
+from tests.chaos.crew import Crew
+from tests.chaos.group import READY_SECONDS, Group
+from tests.harness import report
 
 
 class WriteGaps(unittest.TestCase):

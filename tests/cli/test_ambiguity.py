@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A nested kvctl, when the enclosing one overrode exported variables. The key /name tells the
 clusters apart: shared has two members, work has one, and safe has TLS and authentication.
 
@@ -16,10 +16,8 @@ import threading
 import unittest
 from collections.abc import Iterator
 
-from support import ROOT, cli_relay
-import report
-import secure
-from cluster import Cluster, Member
+from tests.harness import ROOT, cli_relay, report, secure
+from tests.harness.cluster import Cluster, Member
 
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl")))
 NAME = "kvctl get /name -w raw"

@@ -1,21 +1,16 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl cert from the outside: what it makes, what it says, and what it leaves alone."""
 
 import os
 import shutil
 import ssl
 import stat
-import sys
 import tempfile
 import time
 import unittest
 
-TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(TESTS, "cluster"))
-sys.path.insert(0, os.path.join(TESTS, "interop"))
-
-import report  # noqa: E402
-import tls_side  # noqa: E402
+from tests.harness import report
+from tests.interop import tls_side
 
 OK, INPUT, CONDITION, ARGUMENTS = 0, 3, 4, 128
 DAY = 86400

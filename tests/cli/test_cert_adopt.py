@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl cert adopt, and the contexts that renew adopted keys."""
 
 import json
@@ -6,12 +6,11 @@ import os
 import shutil
 import unittest
 
-import support  # noqa: F401
-import report
-from cluster import eventually
-from secure import SecureClient, SecureCluster, cert, read
-from support.logins import WAIT, key_id, listed
-from support.managed import User
+from tests.harness import report
+from tests.harness.cluster import eventually
+from tests.harness.logins import WAIT, key_id, listed
+from tests.harness.managed import User
+from tests.harness.secure import SecureClient, SecureCluster, cert, read
 
 
 class Adopt(unittest.TestCase):

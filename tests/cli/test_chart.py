@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The Helm chart without a cluster: what it renders, and the verdicts of its upgrade check."""
 
 import http.server
@@ -14,9 +14,7 @@ import unittest
 
 import yaml
 
-from support import ROOT
-import fetch
-import report
+from tests.harness import ROOT, fetch, report
 
 CHART = pathlib.Path(ROOT, "deploy/helm")
 ROLLING = {"updateStrategy": "RollingUpdate"}

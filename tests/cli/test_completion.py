@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Tab completion in the installed shells, against a real server.
 
-Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in harness/cli.py. The last line is "N passed, N failed".
 """
 
 import os
@@ -12,8 +12,7 @@ import subprocess
 import time
 import unittest
 
-from support import cli as kvctl
-import timing
+from tests.harness import cli as kvctl, timing
 
 BASE = "/test-tab"
 LIMIT = 20  # seconds to wait for a shell's output

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl's named contexts, with one plain cluster and one that has TLS and authentication.
 
 Both are set up manually, because the subject is contexts that users write, with passwords."""
@@ -10,10 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support import ROOT
-import cluster
-import report
-import secure
+from tests.harness import ROOT, cluster, report, secure
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 OK, ERROR, INPUT, CONDITION, ARGUMENTS = 0, 1, 3, 4, 128

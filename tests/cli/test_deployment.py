@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The container image, the Kubernetes manifest and the systemd unit supply defaults only: the
 operator's configuration takes precedence, and a container finds its existing data.
 
@@ -12,10 +12,8 @@ import subprocess
 import tempfile
 import unittest
 
-import support  # noqa: F401
-import ports
-import report
-from cluster import ROOT, SERVER, eventually
+from tests.harness import ports, report
+from tests.harness.cluster import ROOT, SERVER, eventually
 
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 LIMIT_SECONDS = 60

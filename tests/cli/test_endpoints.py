@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl endpoint and doctor name a member that belongs to another cluster or cannot serve.
 
 The clusters are set up manually, because two managed clusters share no CA."""
@@ -8,10 +8,9 @@ import json
 import subprocess
 import unittest
 
-import support  # noqa: F401
-import report
-from cluster import Cluster, environment
-from kvctl import KVCTL
+from tests.harness import report
+from tests.harness.cluster import Cluster, environment
+from tests.harness.kvctl import KVCTL
 
 
 def kvctl(endpoints: list[str], command: str) -> "subprocess.CompletedProcess[str]":

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs every long-running command in every environment of a table, and the commands that replace
 files on every kind of target. docs/environments.md states the rules."""
 
@@ -22,11 +22,11 @@ import unittest
 from typing import Any, Callable, Iterable, Iterator
 from unittest import mock
 
-import support
-from cluster import SERVER, WORK, WRAPPER, Cluster, eventually
-from support import volumes
-from support.cli import KVCTL
-from support.cli_servers import ManagedServer
+from tests import harness
+from tests.harness import volumes
+from tests.harness.cli import KVCTL
+from tests.harness.cli_servers import ManagedServer
+from tests.harness.cluster import SERVER, WORK, WRAPPER, Cluster, eventually
 
 LIMIT = 60  # seconds for anything that is waited for
 LOST = 122
@@ -642,7 +642,7 @@ def setUpModule() -> None:
     shutil.rmtree(FOLDER, ignore_errors=True)
     FOLDER.mkdir(parents=True)
     subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", LIBRARY,
-                    os.path.join(support.ROOT, "tests/support/old_system.c")], check=True)
+                    os.path.join(harness.ROOT, "tests/harness/old_system.c")], check=True)
     shared = ManagedServer()
     unittest.addModuleCleanup(shared.close)
 

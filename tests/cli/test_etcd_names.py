@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvd and kvctl under the names etcd, etcdctl and etcdutl: the steps of installers' scripts, and
 a comparison with Debian's etcdctl (or the 3.4 or 3.5 that the variable ETCDCTL names)."""
 
@@ -10,12 +10,9 @@ import subprocess
 import tempfile
 import unittest
 
-import support  # noqa: F401
-import secure  # first: it configures grpc
-import cluster
-import ports
-import report
-from cluster import Cluster, eventually
+from tests.harness import cluster, ports, report
+from tests.harness import secure  # first: it configures grpc
+from tests.harness.cluster import Cluster, eventually
 
 REAL = os.environ.get("ETCDCTL", "etcdctl")
 LINKS = tempfile.mkdtemp(prefix="kvd-names-")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl ls, grep, edit, put --ttl, del --dry-run, dump and load, against a real server."""
 
 import base64
@@ -7,9 +7,9 @@ import os
 import random
 import re
 
-from support import cli as kvctl
-from support.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK
-from support.cli_keys import ROOT, Case
+from tests.harness import cli as kvctl
+from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK
+from tests.harness.cli_keys import ROOT, Case
 
 FENCED = 7
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl watch --batch: records, copies, failing commands, bad states and lost history."""
 
 import json
@@ -10,11 +10,11 @@ import signal
 import subprocess
 import unittest
 
-from support import cli_relay
-import report
-from client import etcdrpc, op_put
-from cluster import eventually
-from feed import COPY_INDEX, STORE, Record, deduplicate, field, read_records, recipe, replica
+from tests.harness import cli_relay, report
+from tests.harness.client import etcdrpc, op_put
+from tests.harness.cluster import eventually
+from tests.harness.feed import (COPY_INDEX, STORE, Record, deduplicate, field, read_records, recipe,
+                                replica)
 
 ERROR, INPUT, COMPACTED, NOT_FOUND, ARGUMENTS = 1, 3, 6, 127, 128
 FILE, KEY = ("--state", "state"), ("--state-key", "position")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Two change feeds, one with a state file and one with a state key, through random kills of
 kvctl, its command and members. Both use a login; the second also signs in with a password.
 
@@ -16,13 +16,12 @@ import time
 import unittest
 from collections import Counter
 
-from support import cli_relay
-from support.cli_servers import ManagedServer
-from support.managed import User
-import report
-from client import Client, etcdrpc, op_delete, op_put
-from cluster import WRAPPER, eventually
-from feed import COPY_INDEX, STORE, deduplicate, field, read_records
+from tests.harness import cli_relay, report
+from tests.harness.cli_servers import ManagedServer
+from tests.harness.client import Client, etcdrpc, op_delete, op_put
+from tests.harness.cluster import WRAPPER, eventually
+from tests.harness.feed import COPY_INDEX, STORE, deduplicate, field, read_records
+from tests.harness.managed import User
 
 CHANGES = int(os.environ.get("CHANGES", "100000" if os.environ.get("LONG") else "3200"))
 SEED = int(os.environ.get("SEED", random.randrange(10**6)))

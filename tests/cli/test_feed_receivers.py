@@ -1,16 +1,15 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The recipes of docs/feed.md advance the position only if the receiver acknowledges a batch."""
 
 import os
 import signal
 import subprocess
 
-from support import cli_relay
-from support.feed_receivers import InfluxDB, Kafka, Receiver
-import report
-from client import op_put
-from cluster import eventually
-from feed import recipe
+from tests.harness import cli_relay, report
+from tests.harness.client import op_put
+from tests.harness.cluster import eventually
+from tests.harness.feed import recipe
+from tests.harness.feed_receivers import InfluxDB, Kafka, Receiver
 
 KEYS = [b"/app/%02d" % i for i in range(15)]
 

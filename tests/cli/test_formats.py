@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """File formats of kvctl load and dump, template functions and file modes, against a server.
 
 Random values are checked with other parsers: PyYAML, Python's json and /bin/sh. ROUNDS scales
@@ -11,10 +11,9 @@ import stat
 import subprocess
 from typing import Any
 
-from support import cli as kvctl
-from support import cli_keys
 import yaml
-from support.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
+from tests.harness import cli as kvctl, cli_keys
+from tests.harness.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
 ROUNDS = int(os.environ.get("ROUNDS", "90" if os.environ.get("LONG") == "1" else "3"))
 SEED = int(os.environ.get("SEED", "1"))

@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Reading and reverting past revisions: --at TIME and kvctl undo.
 
-Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
+Environment: KVCTL and SERVER as in harness/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
 """
 
@@ -11,9 +11,9 @@ import re
 import shlex
 import time
 
-from support import cli as kvctl
-from support.cli import ARGUMENTS, BASE, CONDITION, ERROR
-from cluster import eventually
+from tests.harness import cli as kvctl
+from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR
+from tests.harness.cluster import eventually
 
 COMPACTED = 6
 

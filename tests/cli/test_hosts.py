@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Hosts that follow releases: kvctl reload with real programs, and how kvctl release status and
 --wait evaluate their reports.
 
-Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
+Environment: KVCTL and SERVER as in harness/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
 """
 
@@ -13,11 +13,10 @@ import signal
 import stat
 import time
 
-from support import cli as kvctl
-import timing
-from cluster import eventually
-from support.cli import CONDITION, INPUT, OK, run
-from support.cli_hosts import CHECK, HOST, HostCase
+from tests.harness import cli as kvctl, timing
+from tests.harness.cli import CONDITION, INPUT, OK, run
+from tests.harness.cli_hosts import CHECK, HOST, HostCase
+from tests.harness.cluster import eventually
 
 # For tests in which the program must get to its exit or its output within the settle period.
 SETTLE = ("--settle", "1s")

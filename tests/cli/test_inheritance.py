@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Commands that kvctl runs use its cluster, unless they name another. prod has TLS and
 authentication, dev has neither, and the key /name tells them apart.
 
@@ -14,10 +14,7 @@ import tempfile
 import time
 import unittest
 
-from support import ROOT
-import cluster
-import report
-import secure
+from tests.harness import ROOT, cluster, report, secure
 
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl")))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Input as people and service managers supply it: endpoint lists, durations, locales, signals
 and an environment without HOME. Unit tests cover the grammars themselves."""
 
@@ -10,11 +10,10 @@ import shlex
 import subprocess
 import unittest
 
-import support  # noqa: F401
-import report
-from cluster import SERVER, Cluster, eventually
-from secure import KVCTL
-from support.managed import ManagedCluster, Result, run
+from tests.harness import report
+from tests.harness.cluster import SERVER, Cluster, eventually
+from tests.harness.managed import ManagedCluster, Result, run
+from tests.harness.secure import KVCTL
 
 NAMESPACES = ["unshare", "--map-root-user", "--net", "--mount"]
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """What make install installs besides programs and libraries: manual pages, configuration and the
 systemd unit. make uninstall removes them.
 
@@ -12,8 +12,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support import ROOT
-import report
+from tests.harness import ROOT, report
 
 EXPOSURE = 2.0  # the highest acceptable score of systemd-analyze security
 

@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl from the outside, against a real server.
 
-The environment is described in support/cli.py. Tests that stop the server are skipped with
+The environment is described in harness/cli.py. Tests that stop the server are skipped with
 KVD_ENDPOINTS. Where etcdctl is installed, outputs are compared with its outputs. The last line
 is "N passed, N failed".
 """
@@ -21,12 +21,12 @@ import threading
 import time
 import unittest
 
-from support import cli as kvctl
-import timing
-from cluster import eventually
-from support.cli import (ARGUMENTS, BASE, CONDITION, CONNECTION, ERROR, ETCDCTL, INPUT, KVCTL, OK,
-                         OUTCOME, TIMEOUT, Case, clean_environment, compare_folders, etcdctl, run)
-from support.cli_servers import manual
+from tests.harness import cli as kvctl, timing
+from tests.harness.cli import (ARGUMENTS, BASE, CONDITION, CONNECTION, ERROR, ETCDCTL, INPUT, KVCTL,
+                               OK, OUTCOME, TIMEOUT, Case, clean_environment, compare_folders,
+                               etcdctl, run)
+from tests.harness.cli_servers import manual
+from tests.harness.cluster import eventually
 
 
 class Values(Case):

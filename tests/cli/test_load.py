@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl load against models: the round trip through dump, Spring's documents, and --prune.
 
 ROUNDS scales the number of random cases, and SEED selects them."""
@@ -15,10 +15,9 @@ import subprocess
 import sys
 from typing import Any
 
-from support import cli as kvctl
-from support import cli_keys
 import yaml
-from support.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
+from tests.harness import cli as kvctl, cli_keys
+from tests.harness.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
 ROUNDS = int(os.environ.get("ROUNDS", "40"))
 SEED = int(os.environ.get("SEED", "1"))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A command that works out for itself which keys to write or delete never frees a lock, revives
 one, or sets a period back (cli/release/lock_state.h).
 
@@ -10,10 +10,9 @@ import re
 import subprocess
 from typing import NamedTuple
 
-from support import cli_relay
-from support.cli_servers import manual, needs_managed
-import report
-from client import etcdrpc
+from tests.harness import cli_relay, report
+from tests.harness.cli_servers import manual, needs_managed
+from tests.harness.client import etcdrpc
 
 CONDITION = 4
 LEASE, OTHER = 0x766b4147c6f7192d, 0x766b4147c6f7192e

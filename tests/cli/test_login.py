@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl invite, login, cert list and cert revoke against a managed member."""
 
 import json
@@ -11,12 +11,11 @@ import threading
 import unittest
 from typing import Any, Optional
 
-import support  # noqa: F401
-import report
-from cluster import Cluster, eventually
-from secure import KVCTL, read
-from support.logins import key_id, killed_at, listed, openssl, with_clock
-from support.managed import ManagedCluster, Result, User, run
+from tests.harness import report
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.logins import key_id, killed_at, listed, openssl, with_clock
+from tests.harness.managed import ManagedCluster, Result, User, run
+from tests.harness.secure import KVCTL, read
 
 
 class Impostor:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A directory from kvctl login --dir as a context, and as the source of a new login."""
 
 import json
@@ -7,13 +7,11 @@ import pathlib
 import shutil
 import unittest
 
-import support  # noqa: F401
-import ports
-import report
-from secure import KVCTL, read
-from support.app_cluster import AppCluster
-from support.logins import WAIT, shorten
-from support.managed import Result, files, run
+from tests.harness import ports, report
+from tests.harness.app_cluster import AppCluster
+from tests.harness.logins import WAIT, shorten
+from tests.harness.managed import Result, files, run
+from tests.harness.secure import KVCTL, read
 
 UNPRIVILEGED = (["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
                 if os.geteuid() == 0 else [])

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Real nginx, started by a wrapper script without exec, goes through good, bad and good releases
 with reboots in between. After each step the host's report must match what nginx serves.
 
@@ -10,12 +10,11 @@ import signal
 import subprocess
 import urllib.request
 
-from support import cli as kvctl
-import ports
-from cluster import eventually
-from support.cli import OK
-from support.cli_background import LIMIT
-from support.cli_hosts import HOST, RolloutCase
+from tests.harness import cli as kvctl, ports
+from tests.harness.cli import OK
+from tests.harness.cli_background import LIMIT
+from tests.harness.cli_hosts import HOST, RolloutCase
+from tests.harness.cluster import eventually
 
 CONFIGURATION = """daemon off;
 pid nginx.pid;
@@ -37,7 +36,7 @@ echo stopped
 class Nginx(RolloutCase):
     def setUp(self):
         super().setUp()
-        nginx = subprocess.run([os.path.join(kvctl.ROOT, "tests", "unpacked"), "nginx", "nginx"],
+        nginx = subprocess.run([os.path.join(kvctl.ROOT, "tests/tools/unpacked"), "nginx", "nginx"],
                                check=True, text=True, stdout=subprocess.PIPE).stdout.strip()
         self.port = ports.take()
         self.write("start", WRAPPER % (nginx, self.folder))

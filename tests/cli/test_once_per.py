@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl lock --once-per. Each host is a process whose wall clock libfaketime has stopped at a
 chosen time, and each job appends a line to the file runs."""
 
@@ -7,11 +7,9 @@ import random
 import subprocess
 import time
 
-from support import cli_relay
-from support.cli_servers import manual, needs_managed
-import report
-import secure
-from cluster import eventually
+from tests.harness import cli_relay, report, secure
+from tests.harness.cli_servers import manual, needs_managed
+from tests.harness.cluster import eventually
 
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 PERIOD = 300

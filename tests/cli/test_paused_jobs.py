@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl stops with its job only if a process can be expected to resume it."""
 
 import os
@@ -7,11 +7,9 @@ import signal
 import unittest
 from typing import Any
 
-import support  # noqa: F401
-import kvctl
-import report
-from cluster import Cluster, eventually
-from support.process import Running
+from tests.harness import kvctl, report
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.process import Running
 
 JOB = ("--", "sh", "-c", "echo pid $$; exec sleep 300")
 

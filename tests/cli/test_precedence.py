@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Random options, variables and contexts: kvctl context show must agree with a model of
 "kvctl help contexts", and so must its warnings. No command here connects to a server."""
 
@@ -12,8 +12,7 @@ import time
 import unittest
 from typing import Any
 
-from support import ROOT
-import report
+from tests.harness import ROOT, report
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))

@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Configuration releases. The complete output of each command is compared: REV stands for any
 revision, TIME for any time and BY for the author.
 
-Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in harness/cli.py. The last line is "N passed, N failed".
 """
 
 import json
@@ -10,10 +10,10 @@ import os
 import shutil
 import subprocess
 
-from support import cli as kvctl
-from support.cli import CONDITION, ERROR, INPUT, OK
-from support.cli_release import P, Case
-from support.cli_servers import needs_managed
+from tests.harness import cli as kvctl
+from tests.harness.cli import CONDITION, ERROR, INPUT, OK
+from tests.harness.cli_release import P, Case
+from tests.harness.cli_servers import needs_managed
 
 WITHDRAWN = "warning: only a canary was withdrawn; the hosts now get %s\n"
 

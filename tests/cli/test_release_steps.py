@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Integrity of releases, validation on import, release edit and release promote.
 
-Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in harness/cli.py. The last line is "N passed, N failed".
 """
 
 import json
@@ -11,12 +11,11 @@ import re
 import shlex
 import subprocess
 
-from support import cli as kvctl
-from support import cli_release
-from cluster import Cluster, eventually
-from support.cli import ARGUMENTS, CONDITION, ERROR, INPUT, OK
-from support.cli_release import P
-from support.cli_servers import needs_managed
+from tests.harness import cli as kvctl, cli_release
+from tests.harness.cli import ARGUMENTS, CONDITION, ERROR, INPUT, OK
+from tests.harness.cli_release import P
+from tests.harness.cli_servers import needs_managed
+from tests.harness.cluster import Cluster, eventually
 
 PROD = kvctl.BASE + "/prod"
 

@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Commands that write keys, used on prefixes with releases and under quotas.
 
-Environment: KVCTL and SERVER as in support/cli.py. STEPS and SEED control the random test;
+Environment: KVCTL and SERVER as in harness/cli.py. STEPS and SEED control the random test;
 LONG=1 makes it 30 times longer.
 """
 
@@ -12,10 +12,10 @@ import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from support import cli as kvctl
-from support.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
-from client import etcdrpc
-from cluster import eventually
+from tests.harness import cli as kvctl
+from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
+from tests.harness.client import etcdrpc
+from tests.harness.cluster import eventually
 
 APP = BASE + "/app"
 OTHER = BASE + "/other"

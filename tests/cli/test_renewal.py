@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Contexts from kvctl login follow expiry, CA rotations and the member list."""
 
 import concurrent.futures
@@ -10,14 +10,13 @@ import subprocess
 import unittest
 from typing import Any
 
-import support  # noqa: F401
-import report
-from client import Failed
-from cluster import eventually
-from secure import KVCTL, read
-from support.app_cluster import api_of
-from support.logins import WAIT, count_cas, key_id, killed_at, listed, shorten
-from support.managed import ManagedCluster, User, run
+from tests.harness import report
+from tests.harness.app_cluster import api_of
+from tests.harness.client import Failed
+from tests.harness.cluster import eventually
+from tests.harness.logins import WAIT, count_cas, key_id, killed_at, listed, shorten
+from tests.harness.managed import ManagedCluster, User, run
+from tests.harness.secure import KVCTL, read
 
 ACCESS_ACL = "system.posix_acl_access"
 POLL = 0.2  # seconds between attempts that start kvctl

@@ -1,14 +1,13 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl when its address leads to a rebuilt, unrelated or restored cluster, and the errors of
 long-running commands."""
 
 import shutil
 import subprocess
 
-from support import cli_relay
-from support.cli_servers import manual, needs_managed
-import report
-from cluster import eventually
+from tests.harness import cli_relay, report
+from tests.harness.cli_servers import manual, needs_managed
+from tests.harness.cluster import eventually
 
 ERROR, CONNECTION, COMPACTED, LOST = 1, 2, 6, 122
 # Runs the script $1 once the file go exists.

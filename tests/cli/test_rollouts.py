@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl reload when things go wrong: failing programs, reboots, deleted layers, secrets in error
 messages, permissions and containers.
 
@@ -12,11 +12,11 @@ import struct
 import subprocess
 import unittest
 
-from support import cli as kvctl
-from cluster import eventually
-from support.cli import ARGUMENTS, CONDITION, OK, run
-from support.cli_background import LIMIT
-from support.cli_hosts import CHECK, HOST, RolloutCase
+from tests.harness import cli as kvctl
+from tests.harness.cli import ARGUMENTS, CONDITION, OK, run
+from tests.harness.cli_background import LIMIT
+from tests.harness.cli_hosts import CHECK, HOST, RolloutCase
+from tests.harness.cluster import eventually
 
 SECRET = "hunter"
 ROT13 = ".rot=tr a-z n-za-m"  # turns "uhagre" into SECRET

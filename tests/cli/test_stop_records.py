@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The records of stopped hosts are bounded, and cost a wait nothing.
 
 Environment: as for test_hosts.py. The last line is "N passed, N failed".
@@ -10,13 +10,13 @@ import threading
 
 from etcd3 import etcdrpc
 
-from support import cli as kvctl
-from client import Failed
-from cluster import eventually
-from support.cli import OK
-from support.cli_hosts import RolloutCase
-from support.cli_servers import needs_managed
-from support.process import Running
+from tests.harness import cli as kvctl
+from tests.harness.cli import OK
+from tests.harness.cli_hosts import RolloutCase
+from tests.harness.cli_servers import needs_managed
+from tests.harness.client import Failed
+from tests.harness.cluster import eventually
+from tests.harness.process import Running
 
 KEPT = 16
 RECORD = json.dumps({"state": "stopped",

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Arguments mean the same in every environment, and control characters in users' text reach
 neither kvctl's messages nor kvd's log."""
 
@@ -8,10 +8,8 @@ import pathlib
 import subprocess
 import unittest
 
-from support import ROOT
-from support.cli_servers import ManagedServer
-import cluster
-import report
+from tests.harness import ROOT, cluster, report
+from tests.harness.cli_servers import ManagedServer
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 HOSTILE = "é\x9b31m\x85\x7f"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """What kvctl reports about stopped hosts, shared names and crash loops, and where rollbacks go.
 
 Environment: as for test_hosts.py. The last line is "N passed, N failed".
@@ -8,11 +8,11 @@ import json
 import signal
 import tempfile
 
-from support import cli as kvctl
-from cluster import eventually
-from support.cli import CONDITION, OK, run
-from support.cli_hosts import CHECK, HOST, RolloutCase
-from support.cli_servers import start_server
+from tests.harness import cli as kvctl
+from tests.harness.cli import CONDITION, OK, run
+from tests.harness.cli_hosts import CHECK, HOST, RolloutCase
+from tests.harness.cli_servers import start_server
+from tests.harness.cluster import eventually
 
 
 class VerdictCase(RolloutCase):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Long-running clients through compactions, broken connections, forced releases and restores.
 
 Each test has its own member. BUILD names the directory of kvctl and libkvd.so, and SERVER the
@@ -11,10 +11,10 @@ import os
 import re
 from typing import Any
 
-from support.cli_relay import BUILD, JOB, Case
-from support.cli_servers import Fixture, manual, needs_managed
-import report
-from cluster import ROOT, eventually
+from tests.harness import report
+from tests.harness.cli_relay import BUILD, JOB, Case
+from tests.harness.cli_servers import Fixture, manual, needs_managed
+from tests.harness.cluster import ROOT, eventually
 
 COMPACTED, LOST = 6, 122
 HOLDERS = (("lock", "svc"), ("elect", "svc", "me"))

@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl's commands that go on for some time, against a real server: watch, lease, lock, elect,
 reload, with the programs that they run, signals, and a server that stops answering.
 
-Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. Where etcdctl is
+Environment: KVCTL and SERVER as in harness/cli.py; SERVER must be kvd. Where etcdctl is
 installed, outputs are compared with its outputs, and locks are shared with it. The last line is
 "N passed, N failed".
 """
@@ -16,11 +16,11 @@ import subprocess
 import time
 import unittest
 
-from support import cli as kvctl
-from support.cli import ERROR, CONDITION, INPUT, ARGUMENTS, OK, etcdctl, run
-from support.cli_background import BASE, LIMIT, Case
-from support.cli_servers import manual
-from cluster import eventually
+from tests.harness import cli as kvctl
+from tests.harness.cli import ERROR, CONDITION, INPUT, ARGUMENTS, OK, etcdctl, run
+from tests.harness.cli_background import BASE, LIMIT, Case
+from tests.harness.cli_servers import manual
+from tests.harness.cluster import eventually
 
 COMPACTED, FENCED, NOT_ACQUIRED, LOST = 6, 7, 121, 122
 NO_REACTION = 0.5  # seconds to watch for a reaction that must not come, so load cannot fail a test

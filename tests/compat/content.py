@@ -3,8 +3,8 @@ describes it as clients see it."""
 
 from google.protobuf import text_format
 
-from api import Api
-from client import Failed
+from tests.harness.api import Api
+from tests.harness.client import Failed
 
 LONG = 9000000000  # seconds: the maximum TTL
 PASSWORD = "sample"

@@ -4,10 +4,10 @@ quotas, lease ownership, the read-only alarm and request IDs."""
 from collections.abc import Iterator
 from typing import Any
 
-import content
-from api import Api
-from client import Failed
-from cluster import eventually
+from tests.compat import content
+from tests.harness.api import Api
+from tests.harness.client import Failed
+from tests.harness.cluster import eventually
 
 READ_ONLY = 0x6b76642e726f6e6c  # ALARM_MEMBER_READ_ONLY of proto/api/cluster_version.h
 OWNED_LEASE = 4

@@ -2,11 +2,10 @@
 
 import os
 
-import support  # noqa: F401
-from cluster import SERVER
-from secure import KVCTL
-from support.managed import ManagedCluster, ManagedMember, User, run
-from versions import VersionedMember
+from tests.compat.versions import VersionedMember
+from tests.harness.cluster import SERVER
+from tests.harness.managed import ManagedCluster, ManagedMember, User, run
+from tests.harness.secure import KVCTL
 
 
 def kvctl_of(server):

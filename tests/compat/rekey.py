@@ -11,9 +11,8 @@ import pathlib
 import ssl
 import tempfile
 
-import support  # noqa: F401
-import api
-from support.enrolling import openssl
+from tests.harness import api
+from tests.harness.enrolling import openssl
 
 SEAL_TAG = b"\x7d"  # a trust file ends with this byte and its CRC-32C
 SEAL_SIZE = 5

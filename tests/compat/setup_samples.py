@@ -15,12 +15,12 @@ import shutil
 import socket
 import subprocess
 
-from managed_versions import VersionedManagedCluster  # imports support
-import rekey
-from cluster import eventually
-from support.logins import WAIT
-from support.managed_runbook import is_archived
-from versions import pack
+from tests.compat import rekey
+from tests.compat.managed_versions import VersionedManagedCluster  # imports support
+from tests.compat.versions import pack
+from tests.harness.cluster import eventually
+from tests.harness.logins import WAIT
+from tests.harness.managed_runbook import is_archived
 
 PLACEHOLDER = b"/SAMPLE"
 # The data records the members' URLs, and a recovery probes them, so tests use the same ones.

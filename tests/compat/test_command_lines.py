@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Command lines have the same exit codes, output and effect on keys as with the last release.
 
 Each build runs the cases of command_lines.py on its own cluster from kvd init. A command line that
@@ -17,14 +17,13 @@ import signal
 import subprocess
 import unittest
 
-from managed_versions import VersionedManagedCluster, kvctl_of  # imports support
-import command_lines
-import ports
-import report
-from client import etcdrpc
-from cluster import SERVER, eventually
-from support.managed_runbook import is_archived
-from versions import released_server
+from tests.compat import command_lines
+from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of  # imports support
+from tests.compat.versions import released_server
+from tests.harness import ports, report
+from tests.harness.client import etcdrpc
+from tests.harness.cluster import SERVER, eventually
+from tests.harness.managed_runbook import is_archived
 
 # Intended differences from the last release: a pattern for the reported line, and the reason.
 ALLOWED = {}

@@ -1,13 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The list of differences from released versions is checked: an entry cannot be wrong unnoticed."""
 
 import unittest
 
-import support  # noqa: F401
-import differences
-import expectations
-import report
-import suites
+from tests.compat import differences, expectations
+from tests.harness import report
+from tests.runner import suites
 
 TEST = "    0.5.0 cli/load test_a:3"
 SOURCE = """class Case(TestCase):

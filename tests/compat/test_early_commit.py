@@ -1,14 +1,14 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """early-commit during the upgrade of a managed cluster from the release that RELEASED names."""
 
 import itertools
 import pathlib
 import unittest
 
-from managed_versions import VersionedManagedCluster  # imports support
-import report
-from cluster import SERVER, eventually
-from versions import released_server
+from tests.compat.managed_versions import VersionedManagedCluster  # imports support
+from tests.compat.versions import released_server
+from tests.harness import report
+from tests.harness.cluster import SERVER, eventually
 
 SETTING = "early-commit: true\n"
 

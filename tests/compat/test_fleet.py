@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Hosts and publishers of a released kvctl and of this one share slots, halts and reports.
 
 RELEASED is the tree of the released version. The last line is "N passed, N failed".
@@ -7,11 +7,11 @@ RELEASED is the tree of the released version. The last line is "N passed, N fail
 import os
 import subprocess
 
-from support import cli as kvctl
-from support.cli import OK
-from support.cli_hosts import HOST, RolloutCase
-from support.process import Running
-from cluster import eventually
+from tests.harness import cli as kvctl
+from tests.harness.cli import OK
+from tests.harness.cli_hosts import HOST, RolloutCase
+from tests.harness.cluster import eventually
+from tests.harness.process import Running
 
 OLD = os.path.join(os.environ["RELEASED"], "build", "kvctl")
 

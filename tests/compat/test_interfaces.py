@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Every name that the newest release offered to programs still exists, with the same type.
 
 This compares sources, and reference pages that the docs suite compares with the programs.
@@ -10,9 +10,8 @@ import subprocess
 import tempfile
 import unittest
 
-from support import ROOT
-import differences
-import report
+from tests.compat import differences
+from tests.harness import ROOT, report
 
 
 def read(tree, pattern):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """This version upgrades and recovers a cluster that a released version's kvd init, kvd join and
 kvctl login set up. The login keeps working, with either version of kvctl.
 
@@ -12,18 +12,18 @@ import shutil
 import threading
 import unittest
 
-from managed_versions import VersionedManagedCluster, kvctl_of  # imports support
-import report
-from client import Failed
-from cluster import SERVER, eventually
-from group import check_equal
-from secure import read
-from support.app_cluster import UserApi
-from support.logins import WAIT, shorten
-from support.managed import run, tokens_in
-from support.managed_runbook import is_archived
-from support.process import Running
-from versions import BEFORE_VERSION_10, released_server
+from tests.chaos.group import check_equal
+from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of  # imports support
+from tests.compat.versions import BEFORE_VERSION_10, released_server
+from tests.harness import report
+from tests.harness.app_cluster import UserApi
+from tests.harness.client import Failed
+from tests.harness.cluster import SERVER, eventually
+from tests.harness.logins import WAIT, shorten
+from tests.harness.managed import run, tokens_in
+from tests.harness.managed_runbook import is_archived
+from tests.harness.process import Running
+from tests.harness.secure import read
 
 OLD = released_server()
 WRITES = 10  # acknowledged through each member after each restart

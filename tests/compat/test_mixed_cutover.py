@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Cutovers in which the mirror or the command is from 0.7.0, which does not park keys.
 
 RELEASED is the tree of that version.
@@ -6,9 +6,8 @@ RELEASED is the tree of that version.
 
 import os
 
-import support  # noqa: F401
-import report
-from support.cutover import SECONDS, CutoverCase, Step
+from tests.harness import report
+from tests.harness.cutover import SECONDS, CutoverCase, Step
 
 
 class Mixed(CutoverCase):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Members on different CPU architectures form one cluster, and open each other's data directories.
 
 OTHER is a kvd for another architecture that this system can run; tests/deb/arm64 sets that up.
@@ -8,9 +8,9 @@ Emulated members are slow, so there are few writes.
 import os
 import unittest
 
-from versions import Cluster  # imports support
-import report
-from cluster import SERVER
+from tests.compat.versions import Cluster  # imports support
+from tests.harness import report
+from tests.harness.cluster import SERVER
 
 OTHER = os.environ["OTHER"]
 SECONDS = 20  # the timeout of a call

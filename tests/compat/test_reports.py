@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A released kvctl and this one, as hosts and as readers, with stops, shared names and outcomes.
 
 RELEASED is the tree of the released version. The last line is "N passed, N failed".
@@ -6,10 +6,10 @@ RELEASED is the tree of the released version. The last line is "N passed, N fail
 
 import os
 
-from support import cli as kvctl
-from support.cli import OK
-from support.cli_hosts import CHECK, RolloutCase
-from support.process import Running
+from tests.harness import cli as kvctl
+from tests.harness.cli import OK
+from tests.harness.cli_hosts import CHECK, RolloutCase
+from tests.harness.process import Running
 
 OLD = os.path.join(os.environ["RELEASED"], "build", "kvctl")
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """This version opens the data directories of released versions, after a clean stop or a kill, and
 returns the same responses. So it does after restoring their backups and archived logs, and after
 loading their dump files. tests/compat/make-samples creates the samples."""
@@ -10,12 +10,12 @@ import tempfile
 import time
 import unittest
 
-from versions import (BEFORE_VERSION_6, BEFORE_VERSION_10, FIRST_RELEASE, FIXED_BUMP, RESTORES,
-                      SAMPLES, SampledCluster, describe, load_dump, sampled)
-import content
-import report
-from cluster import SERVER
-from kvctl import KVCTL
+from tests.compat import content
+from tests.compat.versions import (BEFORE_VERSION_6, BEFORE_VERSION_10, FIRST_RELEASE, FIXED_BUMP,
+                                   RESTORES, SAMPLES, SampledCluster, describe, load_dump, sampled)
+from tests.harness import report
+from tests.harness.cluster import SERVER
+from tests.harness.kvctl import KVCTL
 
 CLOSED_LEASE = "\n  closed True"
 

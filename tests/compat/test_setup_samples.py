@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """This version uses the files that kvd init, kvd join and kvctl login of released versions wrote.
 setup_samples.py describes the samples."""
 
@@ -6,14 +6,14 @@ import os
 import subprocess
 import unittest
 
-from setup_samples import KEY, VALUE, SampledManagedCluster, unpack  # imports support
-import report
-from cluster import SERVER
-from rekey import NewKeys
-from secure import read
-from support.logins import shorten
-from support.managed import files, run, tokens_in
-from versions import BEFORE_VERSION_8, SAMPLES, sampled
+from tests.compat.rekey import NewKeys
+from tests.compat.setup_samples import KEY, VALUE, SampledManagedCluster, unpack  # imports support
+from tests.compat.versions import BEFORE_VERSION_8, SAMPLES, sampled
+from tests.harness import report
+from tests.harness.cluster import SERVER
+from tests.harness.logins import shorten
+from tests.harness.managed import files, run, tokens_in
+from tests.harness.secure import read
 
 
 class SetupSamples(unittest.TestCase):

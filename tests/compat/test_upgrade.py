@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A rolling upgrade from a released version to this one, and a rolling downgrade.
 
 Meanwhile clients read and write through all members, renew leases, acquire locks and watch, and
@@ -16,16 +16,15 @@ import subprocess
 import time
 import unittest
 
-from versions import (BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster,  # imports support
-                      released_server)
-import content6
-import kvctl
-import report
-from client import Refused
-from cluster import ROOT, SERVER, environment, eventually
-from crew import Crew
-from group import check_equal
-from support.member_each import MemberEach
+from tests.chaos.crew import Crew
+from tests.chaos.group import check_equal
+from tests.compat import content6
+from tests.compat.versions import (  # imports support
+    BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster, released_server)
+from tests.harness import kvctl, report
+from tests.harness.client import Refused
+from tests.harness.cluster import ROOT, SERVER, environment, eventually
+from tests.harness.member_each import MemberEach
 
 RELEASED = os.environ["RELEASED"]
 OLD = released_server()

@@ -1,14 +1,14 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Today's kvctl ends a user's leases on the release that RELEASED names, which cannot close one."""
 
 import unittest
 
-from managed_versions import VersionedManagedCluster, kvctl_of  # imports support
-import report
-from cluster import SERVER
-from support.app_cluster import UserApi
-from support.managed import run
-from versions import released_server
+from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of  # imports support
+from tests.compat.versions import released_server
+from tests.harness import report
+from tests.harness.app_cluster import UserApi
+from tests.harness.cluster import SERVER
+from tests.harness.managed import run
 
 
 class UserLeases(unittest.TestCase):

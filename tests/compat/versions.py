@@ -4,13 +4,11 @@ enabled, and the member that runs on the sample data directories."""
 import os
 import subprocess
 
-import support  # noqa: F401
-import content
-import content6
-from api import Api
-from cluster import Cluster, Member, environment, eventually
-from member import state_in
-from suites import released
+from tests.chaos.member import state_in
+from tests.compat import content, content6
+from tests.harness.api import Api
+from tests.harness.cluster import Cluster, Member, environment, eventually
+from tests.runner.suites import released
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 SAMPLES = os.path.join(TESTS, "compat", "samples")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Checks the manual against the product: documented commands print the documented output, the
 reference pages match the programs, and every link and file name resolves.
 
@@ -14,10 +14,7 @@ import subprocess
 import tempfile
 import unittest
 
-from support import ROOT
-import cluster
-import report
-import secure
+from tests.harness import ROOT, cluster, report, secure
 
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 SLOW = bool(os.environ.get("SLOW"))
@@ -110,7 +107,7 @@ class Commands(unittest.TestCase):
             return mismatches(text, environment, ROOT)
 
     def test_readme(self):
-        """The test's members replace those of deploy/up, which tests/bare runs on bare systems."""
+        """The test's members replace those of deploy/up, which tests/tools/bare runs."""
         text = re.sub(r"^(apt-get|git clone|cd|\./deploy/up|make down)\b.*\n", "",
                       page("README.md"), flags=re.MULTILINE)
         self.assertIn("build/kvctl get greeting", text)

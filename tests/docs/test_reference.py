@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Compares the error, API, libkvd and guarantee pages with the source, and tests the generator of
 the README's chart. Needs no build."""
 
@@ -11,10 +11,9 @@ import tempfile
 import unittest
 from xml.etree import ElementTree
 
-from support import ROOT
-from support.error_page import retry_classes
-import report
-import suites
+from tests.harness import ROOT, report
+from tests.harness.error_page import retry_classes
+from tests.runner import suites
 
 STATUS = re.compile(r'^API_STATUS\((\w+),\s*GRPC_(\w+),((?:\s*"[^"]*")+)\)', re.MULTILINE)
 RETRY_CLASSES = {"yes", "after a fix", "unknown outcome", "applied"}
@@ -184,7 +183,7 @@ def named_tests(text):
 
 
 def missing_tests(names):
-    """A name is a suite of tests/suites.py, or SUITE:FUNCTION for one test of a Python suite."""
+    """A name is a suite of tests/run, or SUITE:FUNCTION for one test of a Python suite."""
     known = {suite.name: suite for effort in ("check", "soak")
              for suite in suites.all_suites(effort)}
     for name in names:

@@ -7,8 +7,8 @@ import os
 import shutil
 import subprocess
 
-from support import ROOT
-import machine
+from tests.engines import machine
+from tests.harness import ROOT
 
 RELEASE = "4ace5aba"  # 0.5.0, whose Compose file and manifest must keep working
 FIRST_CHART = "93147cc2"  # 0.6.0

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """A machine with Docker, in its own mount, network, PID, UTS, IPC and cgroup namespaces.
 
 It has no route to any other network. Its root directory comes from ./prepare, and its containers,
@@ -13,8 +13,8 @@ import signal
 import subprocess
 import sys
 
-from support import ROOT
-from cluster import poll
+from tests.harness import ROOT
+from tests.harness.cluster import poll
 
 HERE = os.path.join(ROOT, "tests", "engines")
 FILES = os.path.realpath(os.path.join(ROOT, "build", "bare", "engines"))

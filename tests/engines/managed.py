@@ -11,8 +11,8 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import machine
-from scenario import THREE
+from tests.engines import machine
+from tests.engines.scenario import THREE
 
 FIVE = (*THREE, "kvd-3", "kvd-4")
 HOLDER = """kvctl lock /app/lock -- sh -c 'echo held >/tmp/holder

@@ -9,11 +9,9 @@ import re
 import signal
 import unittest
 
-from support import ROOT
-from cluster import poll
-import images
-import machine
-import report
+from tests.engines import images, machine
+from tests.harness import ROOT, report
+from tests.harness.cluster import poll
 
 THREE = ("kvd-0", "kvd-1", "kvd-2")
 MANAGED, MANUAL = "containers.md", "containers-external-ca.md"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The image and both Compose files on a real Docker, by the commands of the manual."""
 
 import json
@@ -6,12 +6,8 @@ from types import SimpleNamespace
 
 import yaml
 
-import support  # noqa: F401
-import images
-import machine
-import managed
-import scenario
-from scenario import THREE
+from tests.engines import images, machine, managed, scenario
+from tests.engines.scenario import THREE
 
 
 class Docker(scenario.Scenario):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The Helm chart and the manifest on a real Kubernetes node, by the commands of the manual."""
 
 import json
@@ -11,13 +11,10 @@ from types import SimpleNamespace
 
 import yaml
 
-import support  # noqa: F401
-import fetch
-import images
-import machine
-import managed
-import scenario
-from scenario import THREE
+from tests import harness  # noqa: F401
+from tests.engines import images, machine, managed, scenario
+from tests.engines.scenario import THREE
+from tests.harness import fetch
 
 VERSION = "1.34.3"
 PROGRAMS = {
@@ -329,7 +326,7 @@ class Manual(Kubernetes):
         self.must("rm -rf certs backup.db; kubectl delete namespace kvd --ignore-not-found")
         self.addCleanup(machine.must, "kubectl delete namespace kvd --ignore-not-found")
         name = "deploy/kubernetes/kvd.yaml"
-        with open(os.path.join(support.ROOT, name), encoding="utf-8") as file:
+        with open(os.path.join(harness.ROOT, name), encoding="utf-8") as file:
             objects = list(yaml.safe_load_all(file))
         self.assertEqual(objects, list(yaml.safe_load_all(images.released(name))))
         pod = objects[-1]["spec"]["template"]["spec"]

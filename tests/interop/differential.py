@@ -10,11 +10,11 @@ import time
 import grpc
 from etcd3 import etcdrpc
 
-import api
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import generator
-from client import CHANNEL_OPTIONS
-from cluster import SERVER, Cluster, reference_etcd
+from tests.harness import api
+from tests.harness.client import CHANNEL_OPTIONS
+from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.interop import generator
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
 ETCD = reference_etcd()
 CALL_SECONDS = 15

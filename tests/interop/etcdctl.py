@@ -4,8 +4,8 @@ import os
 import re
 import subprocess
 
-from support.process import Running
-import cluster
+from tests.harness import cluster
+from tests.harness.process import Running
 
 LIMIT_SECONDS = 30
 NEWEST = os.environ.get("ETCD") == "newest"  # of its makers, not Debian's

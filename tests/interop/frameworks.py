@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Takes the gunicorn, FastAPI and Spring Boot examples through kills of the cluster's leader, and
 runs the Python package in the forked workers of Celery and uWSGI.
 
@@ -19,12 +19,9 @@ import textwrap
 import unittest
 from typing import Callable, TypeVar
 
-import support  # noqa: F401
-import kvctl
-import ports
-import report
-from cluster import ROOT, WRAPPER, Cluster, Member, environment, eventually
-from support.process import Running
+from tests.harness import kvctl, ports, report
+from tests.harness.cluster import ROOT, WRAPPER, Cluster, Member, environment, eventually
+from tests.harness.process import Running
 import kvd
 
 SECONDS = 120

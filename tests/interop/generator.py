@@ -9,8 +9,8 @@ import random
 
 from etcd3 import etcdrpc
 
-import api
-import etcdctl
+from tests.harness import api
+from tests.interop import etcdctl
 
 LOCK, UNLOCK = (api.message("v3lockpb.%sRequest" % name) for name in ("Lock", "Unlock"))
 CAMPAIGN, LEADER = (api.message("v3electionpb.%sRequest" % name)

@@ -8,10 +8,10 @@ are; lease ids that a server chose become L1, L2 ... in the order in which they 
 import concurrent.futures
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-from api import Api
-from client import Failed
-from cluster import SERVER, Cluster, reference_etcd
+from tests.harness.api import Api
+from tests.harness.client import Failed
+from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
 ETCD = reference_etcd()
 

@@ -14,8 +14,8 @@ import subprocess
 import threading
 import time
 
-import ports
-from cluster import WRAPPER, eventually
+from tests.harness import ports
+from tests.harness.cluster import WRAPPER, eventually
 
 SCOPE = "orders"  # Patroni's cluster name
 PASSWORD = "only-on-loopback"
@@ -41,7 +41,7 @@ def unpack():
                            stdout=subprocess.PIPE, timeout=LIMIT_SECONDS).stdout
     version = re.search(r"Depends: postgresql-(\d+)", shown).group(1)
     program = subprocess.run(
-        [os.path.join(ports.ROOT, "tests", "unpacked"), "patroni", "patroni",
+        [os.path.join(ports.ROOT, "tests/tools/unpacked"), "patroni", "patroni",
          "postgresql-" + version, "postgresql-client-" + version],
         check=True, text=True, stdout=subprocess.PIPE, timeout=600).stdout.strip()
     return os.path.dirname(os.path.dirname(program))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """RangeStream sends the same messages as the newest etcd, for every combination of range size,
 limit and option. Debian's etcd lacks the call, so only make interop runs this (ETCD=newest).
 
@@ -7,8 +7,8 @@ Values are small: how large parts are cut differs on purpose (docs/etcd-compatib
 
 import itertools
 
-import pair
-import report
+from tests.harness import report
+from tests.interop import pair
 
 SIZES = (0, 1, 9, 10, 11, 29, 30, 31, 70, 71, 150, 310, 311)  # parts have 10, 20, 40 ... keys
 

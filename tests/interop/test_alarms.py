@@ -1,11 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Manually raised alarms and the calls that they block, compared between kvd and Debian's etcd."""
 
 import json
 
-import etcdctl
-import report
-from pair import PairTest
+from tests.harness import report
+from tests.interop import etcdctl
+from tests.interop.pair import PairTest
 
 ALARM = "etcdserverpb.Maintenance/Alarm"
 KV = "etcdserverpb.KV/"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Users: the same etcdctl commands against kvd and against Debian's etcd give the same answers;
 tokens are taken by every member."""
 
@@ -8,12 +8,12 @@ import os
 import subprocess
 import unittest
 
-import etcdctl
-import report
-import secure  # before grpc is loaded
 import etcd3
 import grpc
-from cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
+from tests.harness import report
+from tests.harness import secure  # before grpc is loaded
+from tests.harness.cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
+from tests.interop import etcdctl
 
 ETCD = reference_etcd()
 KVCTL = os.path.join(ROOT, "build", "kvctl")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The console in a real browser, checked by its visible text and operated by keyboard."""
 
 import json
@@ -9,18 +9,14 @@ import shutil
 import subprocess
 import unittest
 
-import support  # noqa: F401
-import browser
-from browser import Keys
-import kvctl
-import ports
-import report
-import secure
-from cluster import Cluster, eventually
-from relay import Relay
-from rest import Rest, b64
-from support.app_cluster import AppCluster
-from support.local_console import LocalConsole, limited_user
+from tests.harness import kvctl, ports, report, secure
+from tests.harness.app_cluster import AppCluster
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.local_console import LocalConsole, limited_user
+from tests.harness.relay import Relay
+from tests.harness.rest import Rest, b64
+from tests.interop import browser
+from tests.interop.browser import Keys
 
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
 MANUAL = pathlib.Path(browser.ROOT, "docs", "console.md")

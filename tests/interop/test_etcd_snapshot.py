@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Snapshots that a real etcd writes are restored, and the result is compared with that etcd.
 Files made by bolt_file.py cover damage, and content that kvd cannot represent.
 
@@ -16,16 +16,16 @@ import subprocess
 import time
 import unittest
 
-import support  # noqa: F401
-import bolt_file
-import report
-from api import Stream, message, methods
-from bolt_file import File, delete, put, revision
-from client import Refused, etcdrpc, op_delete, op_put
-from cluster import ROOT, SERVER, WORK, Cluster, environment, eventually, reference_etcd
-from kvctl import KVCTL
-from secure import SecureCluster
-from support.managed import ManagedCluster
+from tests.harness import report
+from tests.harness.api import Stream, message, methods
+from tests.harness.client import Refused, etcdrpc, op_delete, op_put
+from tests.harness.cluster import (ROOT, SERVER, WORK, Cluster, environment, eventually,
+                                   reference_etcd)
+from tests.harness.kvctl import KVCTL
+from tests.harness.managed import ManagedCluster
+from tests.harness.secure import SecureCluster
+from tests.interop import bolt_file
+from tests.interop.bolt_file import File, delete, put, revision
 
 ETCD = reference_etcd()
 LONG = bool(os.environ.get("LONG"))

@@ -1,12 +1,12 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """etcdctl with a cluster of three: every member answers, status and health tell the truth."""
 
 import json
 import unittest
 
-import etcdctl
-import report
-from cluster import Cluster, eventually
+from tests.harness import report
+from tests.harness.cluster import Cluster, eventually
+from tests.interop import etcdctl
 
 LOCK_TTL = 8  # etcdctl gives up if an election and its reconnection take longer
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl under the name etcdctl against the real etcdctl: options, output and exit codes.
 
 Each program runs the same commands against a member of its own. The reference is Debian's etcdctl
@@ -12,11 +12,8 @@ import subprocess
 import tempfile
 import unittest
 
-import support  # noqa: F401
-import etcdctl
-
-import cluster
-import report
+from tests.harness import cluster, report
+from tests.interop import etcdctl
 
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(cluster.ROOT, "build", "kvctl")))
 MISSING = {"check perf", "check datascale", "downgrade cancel", "downgrade enable",
@@ -169,7 +166,8 @@ class Commands(unittest.TestCase):
         self.ours = os.path.join(links, "etcdctl")
         os.symlink(KVCTL, self.ours)
         self.real = "etcdctl" if not etcdctl.NEWEST else subprocess.check_output(
-            [os.path.join(cluster.ROOT, "tests/newest-etcdctl")], text=True, timeout=1200).strip()
+            [os.path.join(cluster.ROOT, "tests/tools/newest-etcdctl")], text=True,
+            timeout=1200).strip()
 
     def side(self, program: str, name: str) -> Side:
         members = cluster.Cluster("etcdctl-commands-" + name, 1)

@@ -1,14 +1,14 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """etcdctl's watch, lease, lock and elect, unchanged, against kvd and against Debian's etcd."""
 
 import signal
 import time
 
-import etcdctl
-import report
-from client import prefix_end
-from cluster import eventually
-from pair import PairTest
+from tests.harness import report
+from tests.harness.client import prefix_end
+from tests.harness.cluster import eventually
+from tests.interop import etcdctl
+from tests.interop.pair import PairTest
 
 WAIT_SECONDS = 0.5
 LIVE_SECONDS = 0.1  # each change then comes in a response of its own

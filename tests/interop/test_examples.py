@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs the programs under examples/ against one member, with kvctl as the competing client.
 
 LANGUAGES selects the examples. Those in Go, Java and Node.js first download etcd's clients, which
@@ -12,13 +12,10 @@ import time
 import unittest
 import urllib.request
 
-import support  # noqa: F401
-import kvctl
-import ports
-import report
-from cluster import ROOT, Cluster, eventually
-from support.app_cluster import AppCluster
-from support.process import Running
+from tests.harness import kvctl, ports, report
+from tests.harness.app_cluster import AppCluster
+from tests.harness.cluster import ROOT, Cluster, eventually
+from tests.harness.process import Running
 
 LIMIT_SECONDS = 60
 BUILD_SECONDS = 900

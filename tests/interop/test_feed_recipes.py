@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The recipes of docs/feed.md against real Kafka and InfluxDB servers on loopback, through an
 outage of each. InfluxDB and kcat are Debian's, and Kafka comes from Maven Central."""
 
@@ -10,12 +10,10 @@ import urllib.parse
 import urllib.request
 from typing import Any
 
-from support import cli_relay
-import ports
-import report
-from client import op_put
-from cluster import ROOT, WRAPPER, eventually
-from feed import deduplicate, recipe, replica
+from tests.harness import cli_relay, ports, report
+from tests.harness.client import op_put
+from tests.harness.cluster import ROOT, WRAPPER, eventually
+from tests.harness.feed import deduplicate, recipe, replica
 
 SECONDS = 240
 KAFKA = """
@@ -39,7 +37,7 @@ http = {{bind-address = "127.0.0.1:{0}"}}
 
 
 def unpack(*arguments: str) -> str:
-    return subprocess.check_output([os.path.join(ROOT, "tests", "unpacked"), *arguments],
+    return subprocess.check_output([os.path.join(ROOT, "tests/tools/unpacked"), *arguments],
                                    text=True, timeout=600).strip()
 
 

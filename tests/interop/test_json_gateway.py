@@ -1,12 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """JSON requests get the same responses from kvd and from Debian's etcd."""
 
 import json
 
-import support  # noqa: F401
-import report
-from pair import PairTest
-from rest import Rest, b64
+from tests.harness import report
+from tests.harness.rest import Rest, b64
+from tests.interop.pair import PairTest
 
 # Like newer etcd versions, kvd returns 400 where etcd 3.4 returns 412.
 STATUS = {412: 400}

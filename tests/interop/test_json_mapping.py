@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The protobuf JSON mapping: generated requests are sent to kvd and to a real etcd.
 
 Every spelling in the tables is tried in every field of its type. etcd has had two JSON parsers:
@@ -14,11 +14,9 @@ import random
 
 from google.protobuf.descriptor import FieldDescriptor as Field
 
-import support  # noqa: F401
-import api
-import report
-from pair import PairTest
-from rest import Rest, b64
+from tests.harness import api, report
+from tests.harness.rest import Rest, b64
+from tests.interop.pair import PairTest
 
 JSONPB, PROTOJSON = "jsonpb", "protojson"
 Spelling = collections.namedtuple("Spelling", "text accepted dissenters")

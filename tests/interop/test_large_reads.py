@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Large replies equal etcd's, byte for byte, with a tiny cache and beside writes, compactions and
 defragmentation.
 
@@ -13,11 +13,11 @@ import threading
 import unittest
 from typing import Any, Dict, List
 
-import pair
-import report
-from api import Api
-from client import Failed
-from cluster import Cluster
+from tests.harness import report
+from tests.harness.api import Api
+from tests.harness.client import Failed
+from tests.harness.cluster import Cluster
+from tests.interop import pair
 
 READS = int(os.environ.get("READS", "60"))
 SEED = int(os.environ.get("SEED", random.SystemRandom().getrandbits(32)))

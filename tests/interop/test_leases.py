@@ -1,12 +1,12 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The lease service, call by call, against kvd and against Debian's etcd."""
 
 import time
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import report
-from client import Failed
-from pair import PairTest
+from tests.harness import report
+from tests.harness.client import Failed
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
+from tests.interop.pair import PairTest
 
 LEASE = "etcdserverpb.Lease/"
 KV = "etcdserverpb.KV/"

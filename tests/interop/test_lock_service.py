@@ -1,13 +1,13 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """etcd's Lock and Election services, call by call, against kvd and against Debian's etcd."""
 
 import time
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import report
-from client import Failed, prefix_end
-from cluster import eventually
-from pair import PairTest
+from tests.harness import report
+from tests.harness.client import Failed, prefix_end
+from tests.harness.cluster import eventually
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
+from tests.interop.pair import PairTest
 
 LOCK = "v3lockpb.Lock/"
 ELECTION = "v3electionpb.Election/"

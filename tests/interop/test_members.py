@@ -1,11 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """etcdctl adds and removes members, through any of them, until one is left."""
 
 import unittest
 
-import etcdctl
-import report
-from cluster import Cluster, eventually
+from tests.harness import report
+from tests.harness.cluster import Cluster, eventually
+from tests.interop import etcdctl
 
 NOWHERE = "--peer-urls=http://127.0.0.1:1"  # the URL of a new member that never starts
 NOT_READY = b"can only promote a learner member which is in sync with leader"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Migrates an etcd cluster to kvd and back with the commands of docs/migrating-from-etcd.md; only
 the host names are replaced. A client writes, watches and holds a lock throughout, and switches
 clusters when the page says so.
@@ -14,13 +14,13 @@ import threading
 import time
 import unittest
 
-import support  # noqa: F401
-import report
-from api import Stream, methods
-from client import Failed, etcdrpc
-from cluster import ROOT, SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
-from kvctl import KVCTL
-from secure import SecureCluster
+from tests.harness import report
+from tests.harness.api import Stream, methods
+from tests.harness.client import Failed, etcdrpc
+from tests.harness.cluster import (ROOT, SERVER, WRAPPER, Cluster, environment, eventually,
+                                   reference_etcd)
+from tests.harness.kvctl import KVCTL
+from tests.harness.secure import SecureCluster
 
 ETCD = reference_etcd()
 LONG = bool(os.environ.get("LONG"))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl mirror from Debian's etcd to kvd and back, while both are in use.
 
 If MIRROR_SECONDS is above 0, both sides are also written to and killed for that long.
@@ -16,12 +16,10 @@ import threading
 import time
 import unittest
 
-import support  # noqa: F401
-import kvctl
-import report
-from api import Api
-from client import Failed
-from cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
+from tests.harness import kvctl, report
+from tests.harness.api import Api
+from tests.harness.client import Failed
+from tests.harness.cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
 
 ETCD = reference_etcd()
 SECONDS = float(os.environ.get("MIRROR_SECONDS", "0"))

@@ -1,15 +1,15 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Every kind of client of a lock stands in one line: etcdctl, etcd's Lock and Election services,
 transactions that follow etcd's recipe, and kvd's own service. These promises are kvd's."""
 
 import time
 import unittest
 
-import etcdctl
-import report
-from api import Api
-from client import Failed, prefix_end
-from cluster import Cluster, eventually, is_kvd
+from tests.harness import report
+from tests.harness.api import Api
+from tests.harness.client import Failed, prefix_end
+from tests.harness.cluster import Cluster, eventually, is_kvd
+from tests.interop import etcdctl
 
 LOCK = "v3lockpb.Lock/"
 ELECTION = "v3electionpb.Election/"

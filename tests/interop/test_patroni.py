@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """PostgreSQL under Patroni, with three kvd members in place of etcd. The primary is switched over
 and killed, and kvd's leader is killed, while a client writes.
 
@@ -13,11 +13,10 @@ import shutil
 import time
 import unittest
 
-import support  # noqa: F401
-import patroni_nodes
-import report
-from cluster import Cluster, eventually
-from secure import SecureCluster
+from tests.harness import report
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.secure import SecureCluster
+from tests.interop import patroni_nodes
 
 SECONDS = 90  # for a new primary or replica; a dead node's lease must expire first
 

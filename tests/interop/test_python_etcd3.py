@@ -1,13 +1,13 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """python3-etcd3 as Debian ships it, unchanged, against one member and a cluster of three."""
 
 import unittest
 
 import etcd3
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import report
-from cluster import Cluster
+from tests.harness import report
+from tests.harness.cluster import Cluster
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
 TIMEOUT_SECONDS = 10
 

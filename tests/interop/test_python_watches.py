@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Watches, leases and locks of python3-etcd3, unchanged, against kvd and Debian's etcd."""
 
 import threading
@@ -6,9 +6,9 @@ import time
 
 import etcd3
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import report
-from pair import PairTest
+from tests.harness import report
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
+from tests.interop.pair import PairTest
 
 TIMEOUT_SECONDS = 10
 SHORT_SECONDS = 1

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Random requests against kvd and against Debian's etcd, one by one: the same answers.
 
 The variable SEED repeats a run, CALLS says how many steps a seed gets, SEEDS how many seeds. A
@@ -10,10 +10,9 @@ import random
 import time
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import differential
-import generator
-import report
+from tests.harness import report
+from tests.interop import differential, generator
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
 SEEDS = [int(os.environ["SEED"])] if "SEED" in os.environ else \
     [1, 2, 3][:int(os.environ.get("SEEDS", "4"))] + [

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The same etcdctl commands against kvd and against Debian's etcd: the same answers.
 
 Each group of commands runs from an empty store on both, one command after the other, so that
@@ -9,9 +9,9 @@ addresses left out.
 import re
 import unittest
 
-import etcdctl
-import report
-from cluster import SERVER, Cluster, reference_etcd
+from tests.harness import report
+from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.interop import etcdctl
 
 ETCD = reference_etcd()
 MANY = 129

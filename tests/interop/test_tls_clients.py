@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """kvctl and etcdctl over mutual TLS, with kvd and with Debian's etcd: what is whole works, and
 for whatever is wrong with a certificate kvctl says it, with the endpoint and the file."""
 
@@ -9,10 +9,9 @@ import subprocess
 import time
 import unittest
 
-import etcdctl
-import report
-import tls_side
-from cluster import SERVER, eventually, is_kvd, reference_etcd
+from tests.harness import report
+from tests.harness.cluster import SERVER, eventually, is_kvd, reference_etcd
+from tests.interop import etcdctl, tls_side
 
 ETCD = reference_etcd()
 CONNECTION = 2  # kvctl's exit code: no endpoint could be used

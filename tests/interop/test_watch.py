@@ -1,10 +1,10 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The watch protocol, message by message, against kvd and against Debian's etcd."""
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
-import report
-from client import prefix_end
-from pair import PairTest
+from tests.harness import report
+from tests.harness.client import prefix_end
+from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
+from tests.interop.pair import PairTest
 
 WATCH = "etcdserverpb.Watch/Watch"
 QUIET_SECONDS = 0.4

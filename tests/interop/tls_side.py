@@ -10,8 +10,8 @@ import signal
 import subprocess
 import time
 
-import cluster
-from secure import KVCTL, cert, shifted
+from tests.harness import cluster
+from tests.harness.secure import KVCTL, cert, shifted
 
 LIMIT_SECONDS = 30
 OTHER_LOOPBACK = "127.0.0.2"  # reached like 127.0.0.1, and in no certificate

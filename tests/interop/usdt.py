@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Fires the USDT probes of an installed and stripped kvd: each of them under gdb, and those of
 examples/bpftrace under bpftrace. Needs root and both tools: make interop."""
 
@@ -13,9 +13,8 @@ from typing import Callable, List, Tuple
 
 from etcd3 import etcdrpc
 
-import support  # noqa: F401
-import report
-from cluster import ROOT, Cluster, eventually
+from tests.harness import report
+from tests.harness.cluster import ROOT, Cluster, eventually
 
 GDB_PROBES = {
     "request_start": r'"start %s\n", $_probe_arg1',

@@ -6,11 +6,11 @@ import shutil
 
 import grpc
 
-import ports
-from fake_member import NEW_CLUSTER, FakeMember
-from readers import Reader
-from secure import read
-from support.app_cluster import AppCluster
+from tests.harness import ports
+from tests.harness.app_cluster import AppCluster
+from tests.harness.secure import read
+from tests.lib.fake_member import NEW_CLUSTER, FakeMember
+from tests.lib.readers import Reader
 
 
 class ClientFiles:

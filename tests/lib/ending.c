@@ -211,7 +211,7 @@ static int finds_endpoints_of_no_domain(void)
     return kvd_discover("no..name", NULL, true, &found, &err) != KVD_INVALID;
 }
 
-/* Tested in tests/cluster/test_revocation.py and test_issuers.py. */
+/* Tested in tests/cluster/security/test_revocation.py and test_issuers.py. */
 static int takes_no_file_that_does_not_fit(void)
 {
     struct kvd_options options = {.user = "app"};

@@ -4,7 +4,7 @@ import concurrent.futures
 
 import grpc
 
-import api
+from tests.harness import api
 
 NEW_CLUSTER = {"origin": 7, "cluster": 1, "rank": 0, "revision": 5}
 

@@ -1,12 +1,11 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The Python package under gevent (Debian: python3-gevent). Only make interop runs this."""
 
 import importlib.util
 import unittest
 
-import support  # noqa: F401
-import report
-from python_api import OneMember
+from tests.harness import report
+from tests.lib.python_api import OneMember
 
 PATCH = "import signal; signal.alarm(60); from gevent import monkey; monkey.patch_all()\n"
 

@@ -4,10 +4,9 @@ import re
 import unittest
 from typing import Any
 
-import drivers
-import packages
-import kvctl
-from cluster import eventually
+from tests.harness import kvctl
+from tests.harness.cluster import eventually
+from tests.lib import drivers, packages
 
 SECONDS = 90
 

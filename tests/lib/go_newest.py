@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Vets and tests the Go package with the newest etcd client. The other suites use the oldest
 supported one, which cli/go/go.mod names."""
 
@@ -7,9 +7,8 @@ import shutil
 import subprocess
 import unittest
 
-import drivers
-import packages
-import report
+from tests.harness import report
+from tests.lib import drivers, packages
 
 MODULE = os.path.join(drivers.ROOT, "cli", "go")
 DRIVER = os.path.join(drivers.BUILT, "driver-go-newest")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs a fast subset of the Python package's tests with the oldest and the newest grpcio that it
 claims, from PyPI. The package does not use protobuf. Only make soak and make interop run this."""
 
@@ -9,9 +9,8 @@ import sys
 import tempfile
 import unittest
 
-import support  # noqa: F401
-import drivers
-import report
+from tests.harness import report
+from tests.lib import drivers
 
 TESTS = ["Dials", "PythonErrors", "Asyncio", "Recipes",
          "Python.test_a_client_follows_its_context_to_another_member_and_other_files",

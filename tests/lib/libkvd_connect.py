@@ -8,12 +8,11 @@ import os
 import pathlib
 import shutil
 
-import support  # noqa: F401
-from cluster import eventually
-from drivers import Driver, Failed
-from secure import read
-from support.app_cluster import AppCluster, api_of
-from support.logins import WAIT
+from tests.harness.app_cluster import AppCluster, api_of
+from tests.harness.cluster import eventually
+from tests.harness.logins import WAIT
+from tests.harness.secure import read
+from tests.lib.drivers import Driver, Failed
 
 DEAD = "https://127.0.0.1:1"
 

@@ -11,8 +11,8 @@ import re
 
 import grpc
 
-from drivers import ROOT, Driver, Failed
-from support.error_page import retry_classes
+from tests.harness.error_page import retry_classes
+from tests.lib.drivers import ROOT, Driver, Failed
 
 # What a client does, by the error's retry class in the manual.
 REACTIONS = {"yes": "retried with a new ID", "unknown outcome": "retried with the same ID",

@@ -8,13 +8,12 @@ import os
 import shutil
 import time
 
-import packages
-import kvctl
-import secure
-from cluster import Cluster, eventually, reference_etcd
-from drivers import Driver, Failed
-from support.app_cluster import AppCluster, login_files
-from support.logins import key_id
+from tests.harness import kvctl, secure
+from tests.harness.app_cluster import AppCluster, login_files
+from tests.harness.cluster import Cluster, eventually, reference_etcd
+from tests.harness.logins import key_id
+from tests.lib import packages
+from tests.lib.drivers import Driver, Failed
 
 ROOT_USER = ("--user", "root:root")
 SECONDS = 40  # for a reaction that takes about 5 seconds on an idle machine

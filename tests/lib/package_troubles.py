@@ -6,9 +6,8 @@ cluster and the methods of packages.Fixture; packages.Behavior includes it.
 
 import signal
 
-import support  # noqa: F401
-from cluster import eventually
-from support.app_cluster import api_of
+from tests.harness.app_cluster import api_of
+from tests.harness.cluster import eventually
 
 
 class Troubles:

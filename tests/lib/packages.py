@@ -14,14 +14,12 @@ import threading
 import time
 import unittest
 
-import support  # noqa: F401
-from drivers import ROOT, Driver, Failed
-import kvctl
-import ports
-from cluster import Cluster, eventually, reference_etcd
-from package_troubles import Troubles
-from secure import SecureCluster
-from support.app_cluster import AppCluster, api_of, await_request_ids, login_files
+from tests.harness import kvctl, ports
+from tests.harness.app_cluster import AppCluster, api_of, await_request_ids, login_files
+from tests.harness.cluster import Cluster, eventually, reference_etcd
+from tests.harness.secure import SecureCluster
+from tests.lib.drivers import ROOT, Driver, Failed
+from tests.lib.package_troubles import Troubles
 
 DEAD = "127.0.0.1:%d" % ports.take()
 # A client skips a wildcard URL, so it cannot discover a way around a test's proxy.

@@ -20,16 +20,12 @@ import threading
 import unittest
 import unittest.mock
 
-import support  # noqa: F401
-import drivers
-import packages
-import kvctl
-import ports
-import secure
-from client import etcdrpc
-from cluster import Cluster, environment, eventually
-from relay import RelayedCluster
-from support.app_cluster import AppCluster, login_files
+from tests.harness import kvctl, ports, secure
+from tests.harness.app_cluster import AppCluster, login_files
+from tests.harness.client import etcdrpc
+from tests.harness.cluster import Cluster, environment, eventually
+from tests.harness.relay import RelayedCluster
+from tests.lib import drivers, packages
 import kvd
 from kvd._watch import _Exchange
 from kvd._wire import Message, encode

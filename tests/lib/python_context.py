@@ -8,8 +8,7 @@ import tempfile
 import unittest
 import unittest.mock
 
-import support  # noqa: F401
-import drivers  # noqa: F401
+from tests.lib import drivers  # noqa: F401
 import kvd
 from kvd._wire import Message, encode
 

@@ -8,10 +8,9 @@ import threading
 import time
 import unittest.mock
 
-import support  # noqa: F401
-import kvctl
-from cluster import eventually
-from python_api import SECONDS, OneMember
+from tests.harness import kvctl
+from tests.harness.cluster import eventually
+from tests.lib.python_api import SECONDS, OneMember
 import kvd
 
 PERIOD = 10**8  # seconds, so that no period ends during a test

@@ -10,9 +10,8 @@ import unittest.mock
 
 import grpc
 
-import support  # noqa: F401
-import drivers  # noqa: F401
-from cluster import eventually
+from tests.harness.cluster import eventually
+from tests.lib import drivers  # noqa: F401
 import kvd
 from kvd._members import Members, parse
 from kvd._wire import Message, encode

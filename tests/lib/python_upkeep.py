@@ -13,13 +13,12 @@ import subprocess
 import threading
 import unittest.mock
 
-import support  # noqa: F401
-import packages
-import kvctl
-from cluster import Cluster, eventually
-from packages import UNDISCOVERABLE
-from python_api import LONG, SECONDS, Case, OneMember
-from support.app_cluster import api_of
+from tests.harness import kvctl
+from tests.harness.app_cluster import api_of
+from tests.harness.cluster import Cluster, eventually
+from tests.lib import packages
+from tests.lib.packages import UNDISCOVERABLE
+from tests.lib.python_api import LONG, SECONDS, Case, OneMember
 import kvd
 from kvd._attempt import Attempt, not_responding
 from kvd._channel import AioChannel, ThreadChannel

@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 
-import drivers
+from tests.lib import drivers
 
 TIMEOUTS_MS = [100 << doublings for doublings in range(8)]
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The Go package: what it shares with the Python package, and its unit tests."""
 
 import os
@@ -7,12 +7,10 @@ import subprocess
 import tempfile
 import unittest
 
-import drivers
-import packages
-import package_errors
-import report
-from cluster import ROOT
-from support.app_cluster import login_files
+from tests.harness import report
+from tests.harness.app_cluster import login_files
+from tests.harness.cluster import ROOT
+from tests.lib import drivers, package_errors, packages
 
 
 def setUpModule():

@@ -1,11 +1,10 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Failover of the Go package when a member is reachable but cannot serve."""
 
 import unittest
 
-import drivers
-import package_faults
-import report
+from tests.harness import report
+from tests.lib import drivers, package_faults
 
 
 def setUpModule() -> None:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Builds and runs the programs of docs/go.md with a login, and the guide's role.
 With LONG the package comes from a git URL."""
 
@@ -13,12 +13,11 @@ import tempfile
 import unittest
 from typing import Callable
 
-import packages
-import kvctl
-import report
-from cluster import Member, eventually
-from drivers import ROOT
-from relay import RelayedAppCluster
+from tests.harness import kvctl, report
+from tests.harness.cluster import Member, eventually
+from tests.harness.relay import RelayedAppCluster
+from tests.lib import packages
+from tests.lib.drivers import ROOT
 
 SECONDS = 90
 MAIN = """package main

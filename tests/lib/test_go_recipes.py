@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Watches, views, registrations, the leader loop, OncePer and the logs of the Go package, and what
 they do after failovers and restores."""
 
@@ -17,13 +17,11 @@ import time
 import unittest
 from typing import Any
 
-import drivers
-import packages
-import kvctl
-import report
-from cluster import Cluster, Member, eventually
-from go_case import SECONDS, Case
-from support.app_cluster import AppCluster
+from tests.harness import kvctl, report
+from tests.harness.app_cluster import AppCluster
+from tests.harness.cluster import Cluster, Member, eventually
+from tests.lib import drivers, packages
+from tests.lib.go_case import SECONDS, Case
 
 LONG = os.environ.get("LONG")
 PERIOD = 365 * 86400  # seconds; the longest that kvctl accepts

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Sessions and elections of the Go package."""
 
 import os
@@ -9,14 +9,12 @@ import subprocess
 import threading
 from typing import Any
 
-import drivers
-import packages
-import kvctl
-import report
-from cluster import Cluster, eventually, reference_etcd
-from drivers import Driver, Failed
-from go_case import Case
-from support.app_cluster import AppCluster
+from tests.harness import kvctl, report
+from tests.harness.app_cluster import AppCluster
+from tests.harness.cluster import Cluster, eventually, reference_etcd
+from tests.lib import drivers, packages
+from tests.lib.drivers import Driver, Failed
+from tests.lib.go_case import Case
 
 MANY = 10_000 if os.environ.get("LONG") else 1_000
 NO_LEADER = {"Key": "", "Value": "", "Token": 0}

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """libkvd as its users have it: installed, found by pkg-config, and linked with their programs.
 
 The examples of the repository are built both ways, against the shared and the static library,
@@ -21,16 +21,14 @@ import tempfile
 import time
 import unittest
 
-import support  # noqa: F401
-import packages
-import report
-import timing
-from cluster import Cluster, eventually
-from drivers import Failed
-from libkvd_connect import Contexts
-from ports import ROOT
-from support.app_cluster import AppCluster, login_files
-from support.logins import key_id
+from tests.harness import report, timing
+from tests.harness.app_cluster import AppCluster, login_files
+from tests.harness.cluster import Cluster, eventually
+from tests.harness.logins import key_id
+from tests.harness.ports import ROOT
+from tests.lib import packages
+from tests.lib.drivers import Failed
+from tests.lib.libkvd_connect import Contexts
 
 TESTS = os.path.join(ROOT, "tests")
 FOLDER = os.path.join(ROOT, "build", "lib-tests", os.environ.get("SUITE", "by-hand"))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The Python package. With LONG it is also installed, which needs pip."""
 
 import concurrent.futures
@@ -14,20 +14,15 @@ import time
 import unittest
 import unittest.mock
 
-import support  # noqa: F401
-import drivers
-import packages
-import package_errors
-import package_faults
-import report
-import secure
-from cluster import SERVER, environment, eventually
-from python_api import Asyncio, Blocking, Disruptions
-from python_context import ContextFiles, write_contexts
-from python_recipes import Recipes
-from python_search import Dials
-from python_upkeep import Application, Network
-from support.app_cluster import login_files
+from tests.harness import report, secure
+from tests.harness.app_cluster import login_files
+from tests.harness.cluster import SERVER, environment, eventually
+from tests.lib import drivers, package_errors, package_faults, packages
+from tests.lib.python_api import Asyncio, Blocking, Disruptions
+from tests.lib.python_context import ContextFiles, write_contexts
+from tests.lib.python_recipes import Recipes
+from tests.lib.python_search import Dials
+from tests.lib.python_upkeep import Application, Network
 import kvd
 from kvd._members import Members, parse
 from kvd._tasks import now
@@ -85,18 +80,19 @@ class Python(packages.Behavior, unittest.TestCase):
 
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
     def test_installation_from_a_git_url_and_from_a_wheel(self):
+        self.enterContext(unittest.mock.patch.dict(os.environ, PYTHONPATH=""))  # not the checkout
         with tempfile.TemporaryDirectory() as folder:
             url = "git+%s#subdirectory=cli/python" % packages.git_repository(folder + "/kvd",
                                                                              "cli/python")
             pip = [folder + "/env/bin/pip", "-q"]
             subprocess.run([sys.executable, "-m", "venv", folder + "/env"], check=True)
             subprocess.run([*pip, "install", url, "pytest"], check=True)
-            self.run_example(folder + "/env/bin/python")
+            self.run_example(folder + "/env/bin/python", PYTHONPATH="")
 
             subprocess.run([*pip, "wheel", "--no-deps", "-w", folder, url], check=True)
             wheel, = glob.glob(folder + "/kvd-%s-py3-none-any.whl" % kvd.__version__)
             subprocess.run([*pip, "install", "--force-reinstall", "--no-deps", wheel], check=True)
-            self.run_example(folder + "/env/bin/python")
+            self.run_example(folder + "/env/bin/python", PYTHONPATH="")
             self.assertTrue(glob.glob(folder + "/env/lib/*/site-packages/kvd/py.typed"))
             run_pytest(self, folder + "/env/bin/pytest")
 

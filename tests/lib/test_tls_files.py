@@ -1,17 +1,16 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Every library names an empty or damaged TLS file, and neither aborts nor trusts other CAs."""
 
 import re
 import shutil
 import unittest
 
-import support  # noqa: F401
-import readers
-import report
-from client_files import ClientFiles
-from cluster import eventually
 from kvd._tls import Tls
-from secure import read
+from tests.harness import report
+from tests.harness.cluster import eventually
+from tests.harness.secure import read
+from tests.lib import readers
+from tests.lib.client_files import ClientFiles
 
 SERVED = "ok tls as app"
 DAMAGE = {

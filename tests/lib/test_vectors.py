@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """libkvd and the Go and Python packages read kvctl's files as tests/vectors says."""
 
 import json
@@ -9,12 +9,10 @@ import unittest
 
 import yaml
 
-from support import ROOT
-import ports
-import readers
-import report
-from client_files import ClientFiles
-from fake_member import NEW_CLUSTER
+from tests.harness import ROOT, ports, report
+from tests.lib import readers
+from tests.lib.client_files import ClientFiles
+from tests.lib.fake_member import NEW_CLUSTER
 
 FIELDS = {"name", "files", "kvctl", "kvctl-sees", "writes", "open", "sees", "expect", "except"}
 REPLACED = "a recovery has replaced"

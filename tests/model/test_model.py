@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Checks the models with Spin: each holds in every state, and breaks without each condition."""
 
 import os
@@ -7,8 +7,7 @@ import subprocess
 import tempfile
 import unittest
 
-import support  # noqa: F401
-import report
+from tests.harness import report
 
 MODEL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "early_commit.pml")
 CUTOVER = os.path.join(os.path.dirname(MODEL), "cutover.pml")

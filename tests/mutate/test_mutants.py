@@ -8,7 +8,7 @@ import sys
 import tempfile
 import unittest
 
-from mutants import mutants
+from tests.mutate.mutants import mutants
 
 SOURCE = """\
 #include <stdio.h>

@@ -10,9 +10,9 @@ import shutil
 import signal
 import subprocess
 
-import invariants
-from machines import COMMAND_SECONDS
-from units import signal_group
+from tests.operator import invariants
+from tests.operator.machines import COMMAND_SECONDS
+from tests.operator.units import signal_group
 
 LOCK = "job"
 QUEUE = b"job/"

@@ -2,12 +2,11 @@
 
 import re
 
-import probes
-import remedies
-from invariants import (MANUAL, NO_RETURN, REMEDY, REPEATABLE, check_unchanged, installation,
-                        require)
-from remedies import Task
-from support.managed import RENAMES, tokens_in
+from tests.harness.managed import RENAMES, tokens_in
+from tests.operator import probes, remedies
+from tests.operator.invariants import (MANUAL, NO_RETURN, REMEDY, REPEATABLE, check_unchanged,
+                                       installation, require)
+from tests.operator.remedies import Task
 
 MANNERS = ("plain", "plain", "plain", "dry-run", "ctrl-c", "ctrl-c", "twice")
 # Ctrl-C arrives at one of these system calls, so that the seed and not the timing chooses when.

@@ -11,17 +11,14 @@ import signal
 import subprocess
 import time
 
-import drills
-import dropped
-import fences
-import probes
-from cluster import SERVER
-from invariants import (HARMLESS, KEPT, MANUAL, NO_RETURN, NOT_EMPTY, YIELDS, check_unchanged,
-                        listed, require)
-from machines import shell
-from session import Session
-from support.managed import User, files
-from support.supervised import COMMAND_SECONDS, Container, Deployment
+from tests.harness.cluster import SERVER
+from tests.harness.managed import User, files
+from tests.harness.supervised import COMMAND_SECONDS, Container, Deployment
+from tests.operator import drills, dropped, fences, probes
+from tests.operator.invariants import (HARMLESS, KEPT, MANUAL, NO_RETURN, NOT_EMPTY, YIELDS,
+                                       check_unchanged, listed, require)
+from tests.operator.machines import shell
+from tests.operator.session import Session
 
 FORMER = "run kvd join in this container"
 STARTING = '"event":"starting"'

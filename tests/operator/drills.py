@@ -6,14 +6,13 @@ import re
 import shlex
 import signal
 
-import commands
-import probes
-import remedies
-from invariants import HARMLESS, MANUAL, check_unchanged, installation, listed, require
-from machines import BACKUPS, COMMAND_SECONDS, CONFIG, DATA, HOME, TRUST
-from remedies import Task
-from support.managed import files
-from units import signal_group
+from tests.harness.managed import files
+from tests.operator import commands, probes, remedies
+from tests.operator.invariants import (HARMLESS, MANUAL, check_unchanged, installation, listed,
+                                       require)
+from tests.operator.machines import BACKUPS, COMMAND_SECONDS, CONFIG, DATA, HOME, TRUST
+from tests.operator.remedies import Task
+from tests.operator.units import signal_group
 
 EXPERIMENT = "<write-0>"
 LOOPBACK = "0100007F"  # in /proc/net/tcp

@@ -5,9 +5,9 @@ an old member, which answers when the dropped one starts or has lost its quorum.
 proof, nothing is demanded here.
 """
 
-import probes
-from invariants import KEPT, YIELDS, check_unchanged, installation, require
-from machines import DATA
+from tests.operator import probes
+from tests.operator.invariants import KEPT, YIELDS, check_unchanged, installation, require
+from tests.operator.machines import DATA
 
 RESUME_SECONDS = 6  # for an old majority to elect a leader, if it does
 YIELDED = "member-yielded"

@@ -2,17 +2,13 @@
 
 import time
 
-import commands
-import dropped
-import fences
-import probes
-import remedies
-from applications import QUEUE, SETTING
-from client import prefix_end
-from invariants import NO_RETURN, REMEDY, require
-from machines import DATA, empty
-from procedures import follow_recovery, join_all
-from remedies import Task
+from tests.harness.client import prefix_end
+from tests.operator import commands, dropped, fences, probes, remedies
+from tests.operator.applications import QUEUE, SETTING
+from tests.operator.invariants import NO_RETURN, REMEDY, require
+from tests.operator.machines import DATA, empty
+from tests.operator.procedures import follow_recovery, join_all
+from tests.operator.remedies import Task
 
 LURE_SECONDS = 4  # for the clients to find an old majority
 

@@ -8,8 +8,8 @@ import time
 import grpc
 from etcd3 import etcdrpc
 
-from client import Refused
-from invariants import FENCED, require
+from tests.harness.client import Refused
+from tests.operator.invariants import FENCED, require
 
 TTL_SECONDS = 12  # a restored hold outlasts the member's start
 FOREVER_SECONDS = 3600

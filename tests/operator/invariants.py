@@ -18,9 +18,9 @@
 
 import re
 
-import exits
-import probes
-from machines import CONFIG, DATA, TRUST
+from tests.harness import exits
+from tests.operator import probes
+from tests.operator.machines import CONFIG, DATA, TRUST
 
 KEPT = "invariant 1"
 NOT_EMPTY = "invariant 2"

@@ -11,9 +11,9 @@ import shutil
 import signal
 import subprocess
 
-import units
-from cluster import ROOT, SERVER, environment
-from secure import KVCTL
+from tests.harness.cluster import ROOT, SERVER, environment
+from tests.harness.secure import KVCTL
+from tests.operator import units
 
 CONFIG = units.CONFIG
 DATA = "/var/lib/kvd"

@@ -6,10 +6,9 @@ have a mistake among their choices.
 
 import concurrent.futures
 
-import commands
-import remedies
-from machines import BACKUPS
-from procedures import collect_backups
+from tests.operator import commands, remedies
+from tests.operator.machines import BACKUPS
+from tests.operator.procedures import collect_backups
 
 
 def init_instead_of_join(op):

@@ -9,9 +9,9 @@ import re
 from etcd3 import etcdrpc
 from etcd3.etcdrpc import auth_pb2
 
-from client import Failed
-from machines import DATA, HOME
-from support.managed import User, UserClient
+from tests.harness.client import Failed
+from tests.harness.managed import User, UserClient
+from tests.operator.machines import DATA, HOME
 
 MARK = re.compile(rb"<write-\d+>")
 CALL_SECONDS = 5

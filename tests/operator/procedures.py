@@ -4,16 +4,11 @@ import math
 import re
 import time
 
-import commands
-import drills
-import dropped
-import fences
-import probes
-import remedies
-from applications import LOCK
-from invariants import MANUAL, NO_RETURN, require
-from machines import BACKUPS, CONFIG, DATA, HOME, TRUST, shell
-from remedies import Task
+from tests.operator import commands, drills, dropped, fences, probes, remedies
+from tests.operator.applications import LOCK
+from tests.operator.invariants import MANUAL, NO_RETURN, require
+from tests.operator.machines import BACKUPS, CONFIG, DATA, HOME, TRUST, shell
+from tests.operator.remedies import Task
 
 # A pattern in kvd.yaml, and its replacement.
 EDITS = {

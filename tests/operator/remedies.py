@@ -8,9 +8,9 @@ or a purpose that is not its own. Otherwise it tries the remedies in the order o
 import re
 import time
 
-import probes
-from invariants import REMEDY, require
-from machines import BACKUPS, CONFIG, empty
+from tests.operator import probes
+from tests.operator.invariants import REMEDY, require
+from tests.operator.machines import BACKUPS, CONFIG, empty
 
 # Advice with such a condition is only for a task that has the situation.
 SITUATIONS = {

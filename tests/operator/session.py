@@ -6,12 +6,11 @@ import shlex
 import signal
 import time
 
-import invariants
-import probes
-from applications import QUEUE, SETTING, Applications
-from invariants import MANUAL, Violation, require
-from machines import BACKUPS, Site
-from support.managed import User
+from tests.harness.managed import User
+from tests.operator import invariants, probes
+from tests.operator.applications import QUEUE, SETTING, Applications
+from tests.operator.invariants import MANUAL, Violation, require
+from tests.operator.machines import BACKUPS, Site
 
 PATIENCE_SECONDS = 90
 POLL_SECONDS = 0.3

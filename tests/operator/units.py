@@ -10,7 +10,7 @@ import signal
 import subprocess
 import threading
 
-import exits
+from tests.harness import exits
 
 CONFIG = "/etc/kvd/kvd.yaml"
 REQUESTS = "/run/systemd-requests"

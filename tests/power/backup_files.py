@@ -6,7 +6,7 @@ import os
 import re
 from typing import NamedTuple
 
-from testbed import Member, Options, Testbed
+from tests.power.testbed import Member, Options, Testbed
 
 NAME = re.compile(r"(\d{8}T[\d.]+Z)-r(\d+)-i(?:\d+-)?(\d+)\.(db|log)")
 

@@ -12,7 +12,7 @@ import os
 import random
 from typing import Any, Callable, Optional, Union
 
-from journal import Kind, Record
+from tests.power.journal import Kind, Record
 
 SECTOR = 512
 Promises = dict[str, dict[str, Any]]

@@ -14,9 +14,9 @@ import pathlib
 import re
 import subprocess
 
-from disk_model import Promises
-from recording import Recording, new_url
-from testbed import Options, Testbed, Unavailable, port_of, require
+from tests.power.disk_model import Promises
+from tests.power.recording import Recording, new_url
+from tests.power.testbed import Options, Testbed, Unavailable, port_of, require
 
 LIFETIME = "10s"  # the shortest
 

@@ -20,11 +20,11 @@ import os
 import random
 from typing import Any, Callable, Iterator
 
-import ports
-from disk_model import Disk, Loss, differences
-from journal import Journal, Record
-from rest import b64
-from testbed import DEADLINE_SECONDS, Member, Options, Testbed, Unavailable
+from tests.harness import ports
+from tests.harness.rest import b64
+from tests.power.disk_model import Disk, Loss, differences
+from tests.power.journal import Journal, Record
+from tests.power.testbed import DEADLINE_SECONDS, Member, Options, Testbed, Unavailable
 
 LEASE_SECONDS = 100000
 

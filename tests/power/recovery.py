@@ -16,11 +16,11 @@ import ssl
 import time
 from typing import Any, Optional
 
-import backup_files
-from disk_model import Promises
-from recording import value_of
-from rest import b64
-from testbed import Member, Options, Testbed, Unavailable, port_of, require
+from tests.harness.rest import b64
+from tests.power import backup_files
+from tests.power.disk_model import Promises
+from tests.power.recording import value_of
+from tests.power.testbed import Member, Options, Testbed, Unavailable, port_of, require
 
 ARCHIVE_LAG_SECONDS = 10  # docs/backup.md
 LONE_ELECTION_SECONDS = 1

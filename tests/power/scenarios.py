@@ -5,11 +5,10 @@ import shutil
 import ssl
 from typing import Callable
 
-import backup_files
-import managed
-from disk_model import Loss
-from recording import Recording, initial_cluster, new_url
-from testbed import Options, arguments, port_of
+from tests.power import backup_files, managed
+from tests.power.disk_model import Loss
+from tests.power.recording import Recording, initial_cluster, new_url
+from tests.power.testbed import Options, arguments, port_of
 
 SHORT_LOG = {"snapshot-count": "10", "snapshot-catchup-entries": "3", "log-hold-entries": "15"}
 LARGE = 50000  # bytes of a value; five fill a log segment

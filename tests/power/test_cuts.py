@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Cuts the power under the real kvd and kvctl; see "Power cuts" in tests/README.md.
 
 Each round records one scenario, builds the states that cuts at different moments could leave, and
@@ -27,14 +27,13 @@ import time
 import traceback
 from typing import Any, Iterator, NamedTuple, Optional
 
-import support  # noqa: F401
-from disk_model import Disk, Loss, Promises, Tree, write_tree
-from journal import compile_recorder
-from managed import ManagedRecovery
-from recording import Recording
-from recovery import Recovery
-from scenarios import SCENARIOS
-from testbed import OUTPUT, RECORDER, Testbed, Violation
+from tests.power.disk_model import Disk, Loss, Promises, Tree, write_tree
+from tests.power.journal import compile_recorder
+from tests.power.managed import ManagedRecovery
+from tests.power.recording import Recording
+from tests.power.recovery import Recovery
+from tests.power.scenarios import SCENARIOS
+from tests.power.testbed import OUTPUT, RECORDER, Testbed, Violation
 
 STATES = int(os.environ.get("STATES", "180"))
 SEED = os.environ.get("SEED", "1")

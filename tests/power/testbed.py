@@ -16,11 +16,11 @@ import subprocess
 import time
 from typing import Any, Callable, Iterator, Optional
 
-from cluster import ROOT, SERVER, WRAPPER, environment
-from disk_model import Tree, write_tree
-from journal import Journal
-from kvctl import KVCTL
-from rest import Rest
+from tests.harness.cluster import ROOT, SERVER, WRAPPER, environment
+from tests.harness.kvctl import KVCTL
+from tests.harness.rest import Rest
+from tests.power.disk_model import Tree, write_tree
+from tests.power.journal import Journal
 
 OUTPUT = os.path.join(ROOT, "build", "power")
 RECORDER = os.path.join(OUTPUT, "recorder.so")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Proves that a data race fails a run of tests/tsan/run, and that kvd is instrumented."""
 
 import glob
@@ -6,8 +6,7 @@ import os
 import subprocess
 import unittest
 
-from support import ROOT
-import report
+from tests.harness import ROOT, report
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 RACE = os.path.join(ROOT, "build", "tsan", "race")

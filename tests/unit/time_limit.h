@@ -1,5 +1,5 @@
 /* Wall-clock limits in unit tests. A loaded machine can miss a tight limit, so only
- * make bench enforces it, by setting TIME_LIMITS; see tests/cluster/timing.py. */
+ * make bench enforces it, by setting TIME_LIMITS; see tests/harness/timing.py. */
 #ifndef KVD_TESTS_UNIT_TIME_LIMIT_H
 #define KVD_TESTS_UNIT_TIME_LIMIT_H
 

@@ -5,7 +5,7 @@ import os
 import socket
 import subprocess
 
-from cluster import ROOT, eventually
+from tests.harness.cluster import ROOT, eventually
 
 IMAGE = os.path.join(ROOT, "build", "vms")
 SECONDS = 600  # for a boot or a command

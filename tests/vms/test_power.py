@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Three virtual machines with ext4, XFS and btrfs: the installation guide's setup, power-offs under
 writes, and a reboot. A fourth has the guide's encrypted volume. Needs root. POWER_OFFS counts
 machines, and SEED repeats the choices."""
@@ -15,13 +15,12 @@ import threading
 import time
 import unittest
 
-import support  # noqa: F401
-import report
-from client import Failed
-from cluster import eventually
-from machine import IMAGE, SECONDS, Machine, create_bridge, power_off
-from support.managed import User, tokens_in
-from support.managed_runbook import section
+from tests.harness import report
+from tests.harness.client import Failed
+from tests.harness.cluster import eventually
+from tests.harness.managed import User, tokens_in
+from tests.harness.managed_runbook import section
+from tests.vms.machine import IMAGE, SECONDS, Machine, create_bridge, power_off
 
 POWER_OFFS = int(os.environ.get("POWER_OFFS", "20"))
 SEED = int(os.environ.get("SEED", random.randrange(10 ** 6)))

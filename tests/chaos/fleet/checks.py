@@ -3,7 +3,7 @@
 import asyncio
 from typing import Callable, Optional
 
-from pace import PACE
+from tests.harness.pace import PACE
 
 ACT_SECONDS = 10  # for a client to act on a change, while a quorum is reachable
 TTL_SECONDS = 10  # of every lock and lease: the default of kvctl

@@ -1,10 +1,9 @@
 """Clients that are closed at a random moment of a request for a lock or leadership."""
 
-from client import etcdrpc
-
-from .checks import SETUP_SECONDS, require, until
-from .locks import revoke
-from .row import Host, Row, Step
+from tests.chaos.fleet.checks import SETUP_SECONDS, require, until
+from tests.chaos.fleet.locks import revoke
+from tests.chaos.fleet.row import Host, Row, Step
+from tests.harness.client import etcdrpc
 
 
 class Closers(Row):

@@ -7,12 +7,11 @@ import os
 import shutil
 from typing import AsyncIterator, Awaitable, Callable
 
-import world
-from pace import PACE
-
-from . import network
-from .checks import SETUP_SECONDS, require, until
-from .site import DISK_BYTES, MEMBER_LIST_SECONDS, USER, Machine, Site
+from tests.chaos import world
+from tests.chaos.fleet import network
+from tests.chaos.fleet.checks import SETUP_SECONDS, require, until
+from tests.chaos.fleet.site import DISK_BYTES, MEMBER_LIST_SECONDS, USER, Machine, Site
+from tests.harness.pace import PACE
 
 FREE_BYTES = 8 << 20  # on a full disk: below the threshold of a member
 DROP_SECONDS = 1

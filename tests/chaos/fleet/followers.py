@@ -7,10 +7,9 @@ import re
 import signal
 from typing import Any, Optional
 
-from pace import PACE
-
-from .checks import SETUP_SECONDS, require, until
-from .row import Host, Row, Step
+from tests.chaos.fleet.checks import SETUP_SECONDS, require, until
+from tests.chaos.fleet.row import Host, Row, Step
+from tests.harness.pace import PACE
 
 DIVERGED, COMPACTED = 4, 6  # exit codes
 POSITION_SECONDS = 5  # the position of an idle watch is at most this old

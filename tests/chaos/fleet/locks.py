@@ -11,12 +11,12 @@ import os
 import signal
 from typing import Any, Optional
 
-from client import Client, Refused, etcdrpc
-from pace import PACE
-
-from .checks import ACT_SECONDS, SETUP_SECONDS, TTL_SECONDS, Violation, require, until
-from .row import Host, Row, Step
-from .site import Site
+from tests.chaos.fleet.checks import (ACT_SECONDS, SETUP_SECONDS, TTL_SECONDS, Violation, require,
+                                      until)
+from tests.chaos.fleet.row import Host, Row, Step
+from tests.chaos.fleet.site import Site
+from tests.harness.client import Client, Refused, etcdrpc
+from tests.harness.pace import PACE
 
 FINISHED, TERMINATED = 42, 43  # exit codes of the job
 LOST = 122

@@ -19,15 +19,13 @@ import subprocess
 import time
 from typing import Any, Callable, Iterable
 
-import cluster
-import secure
-import world
-from pace import PACE
-
-from . import network
-from .checks import SETUP_SECONDS, Violation, require, until
-from .row import Host, Lines
-from .site import CALL_SECONDS, PRIORITY, USER, Machine, Site
+from tests.chaos import world
+from tests.chaos.fleet import network
+from tests.chaos.fleet.checks import SETUP_SECONDS, Violation, require, until
+from tests.chaos.fleet.row import Host, Lines
+from tests.chaos.fleet.site import CALL_SECONDS, PRIORITY, USER, Machine, Site
+from tests.harness import cluster, secure
+from tests.harness.pace import PACE
 
 TIMER_COMMAND = ("cert", "renew")
 TIMER_RUNS = 12  # in the lifetime of a certificate

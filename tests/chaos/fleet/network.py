@@ -5,7 +5,7 @@ import dataclasses
 import re
 from typing import Iterable
 
-import world
+from tests.chaos import world
 
 BALANCER = "10.99.0.10"
 # Each host runs in its own group. The latter reach the members only through the balancer.

@@ -9,14 +9,13 @@ import subprocess
 import textwrap
 from typing import Optional
 
-import world
-from client import Client
-from cluster import ROOT
-from pace import PACE
-
-from . import network
-from .checks import Violation
-from .site import PASSWORD, USER, Machine, Site
+from tests.chaos import world
+from tests.chaos.fleet import network
+from tests.chaos.fleet.checks import Violation
+from tests.chaos.fleet.site import PASSWORD, USER, Machine, Site
+from tests.harness.client import Client
+from tests.harness.cluster import ROOT
+from tests.harness.pace import PACE
 
 BALANCED_SHARE = float(os.environ.get("BALANCED", "0.25"))  # of hosts
 DISCOVERY_SECONDS = 3  # from its start until a client knows the other members

@@ -13,16 +13,15 @@ import re
 import time
 from typing import Awaitable, Iterable, Optional
 
-from client import Failed
-from pace import PACE
-
-from . import faults, network
-from .checks import POLL_SECONDS, TTL_SECONDS, Violation, require
-from .locks import KVCTL_ACTIONS
-from .managed import Goal, ManagedSite
-from .row import Host, Row, Step
-from .site import Machine, Site
-from .usage import Handshakes, Usage
+from tests.chaos.fleet import faults, network
+from tests.chaos.fleet.checks import POLL_SECONDS, TTL_SECONDS, Violation, require
+from tests.chaos.fleet.locks import KVCTL_ACTIONS
+from tests.chaos.fleet.managed import Goal, ManagedSite
+from tests.chaos.fleet.row import Host, Row, Step
+from tests.chaos.fleet.site import Machine, Site
+from tests.chaos.fleet.usage import Handshakes, Usage
+from tests.harness.client import Failed
+from tests.harness.pace import PACE
 
 TARGETS = ("standby", "holder", "any", "leader")
 # How long a fault lasts at least. It also lasts until every client has acted.

@@ -3,11 +3,10 @@
 import asyncio
 from typing import Any, Optional
 
-from client import etcdrpc
-
-from .checks import ACT_SECONDS, TTL_SECONDS, require, until
-from .locks import revoke
-from .row import Host, Row, Step
+from tests.chaos.fleet.checks import ACT_SECONDS, TTL_SECONDS, require, until
+from tests.chaos.fleet.locks import revoke
+from tests.chaos.fleet.row import Host, Row, Step
+from tests.harness.client import etcdrpc
 
 NOT_FOUND = 4  # exit code
 

@@ -19,14 +19,12 @@ import threading
 import time
 from typing import Any, Callable, Optional
 
-import cluster
-import secure
-import world
-from client import Failed, op_put, value_is
-from pace import PACE
-
-from . import network
-from .checks import SETUP_SECONDS, require, until
+from tests.chaos import world
+from tests.chaos.fleet import network
+from tests.chaos.fleet.checks import SETUP_SECONDS, require, until
+from tests.harness import cluster, secure
+from tests.harness.client import Failed, op_put, value_is
+from tests.harness.pace import PACE
 
 MACHINES = 8
 VOTERS = 3

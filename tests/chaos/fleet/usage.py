@@ -4,9 +4,9 @@ and one failover must not cost it many connections."""
 import contextlib
 import os
 
-from . import network
-from .checks import require, until
-from .row import Host
+from tests.chaos.fleet import network
+from tests.chaos.fleet.checks import require, until
+from tests.chaos.fleet.row import Host
 
 # Above the count before the first fault. A client has up to four connections in use, two for its
 # interrupted lock requests, and those of a search for a member; Python serves each with threads.

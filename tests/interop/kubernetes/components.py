@@ -11,10 +11,9 @@ import ssl
 import subprocess
 import threading
 
-import fetch
-import ports
-from cluster import WRAPPER, eventually
-from secure import cert
+from tests.harness import fetch, ports
+from tests.harness.cluster import WRAPPER, eventually
+from tests.harness.secure import cert
 
 VERSION = "1.34.3"
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs a Kubernetes control plane on three members with mutual TLS, and with it every command of
 docs/kubernetes.md. Part of make interop.
 
@@ -16,12 +16,11 @@ import threading
 import time
 import unittest
 
-import support  # noqa: F401
-import report
-import runbook
-from cluster import reference_etcd
-from components import SECONDS, ApiError, ControlPlane, Watch, find_programs, versions_in
-from secure import SecureMember
+from tests.harness import report, runbook
+from tests.harness.cluster import reference_etcd
+from tests.harness.secure import SecureMember
+from tests.interop.kubernetes.components import (SECONDS, ApiError, ControlPlane, Watch,
+                                                 find_programs, versions_in)
 
 PAGE = "kubernetes.md"
 PODS = int(os.environ.get("PODS", "30"))

@@ -10,7 +10,7 @@ import pathlib
 import shutil
 import subprocess
 
-from cluster import eventually
+from tests.harness.cluster import eventually
 
 SYSTEMD = "/lib/systemd/systemd"
 GATEWAY = "10.0.0.254"

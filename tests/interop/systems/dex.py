@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Two Dex servers that keep their signing keys and refresh tokens in kvd, and that are also the
 OIDC provider of the same cluster. Part of make interop."""
 
@@ -9,13 +9,13 @@ import unittest
 import urllib.parse
 from typing import Optional
 
-import harness
-import fetch
 import grpc
-from client import Refused
-from cluster import Member, eventually
-from harness import PASSWORD, SECONDS, HttpError, Load, Server, Store
-from secure import SecureClient
+from tests.harness import fetch
+from tests.harness.client import Refused
+from tests.harness.cluster import Member, eventually
+from tests.harness.secure import SecureClient
+from tests.interop.systems import harness
+from tests.interop.systems.harness import PASSWORD, SECONDS, HttpError, Load, Server, Store
 
 # Dex's release tags are not valid versions of its Go module, so this names a commit.
 COMMIT = "20261021142137-75eb19238e10"

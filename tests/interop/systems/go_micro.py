@@ -1,12 +1,12 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Runs go_micro_test.go: go-micro's service registry through leader kills. Part of make interop."""
 
 import os
 import unittest
 from typing import Optional
 
-import harness
-import fetch
+from tests.harness import fetch
+from tests.interop.systems import harness
 
 VERSION = "v2.9.1"
 

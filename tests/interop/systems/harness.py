@@ -15,11 +15,9 @@ import time
 import unittest
 from typing import Any, Callable, Optional
 
-import support  # noqa: F401
-import ports
-import report
-from cluster import WRAPPER, Member, eventually
-from secure import SecureCluster, cert
+from tests.harness import ports, report
+from tests.harness.cluster import WRAPPER, Member, eventually
+from tests.harness.secure import SecureCluster, cert
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SECONDS = 120

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Follows docs/nginx.md with Debian's nginx under systemd on three hosts, and a cluster from kvd
 init. Then tries failures that the page only describes. Needs root.
 
@@ -18,12 +18,11 @@ import threading
 import unittest
 import urllib.request
 
-from support import ROOT
-import booted
-import harness
-from cluster import eventually
-from secure import KVCTL
-from support.managed import ManagedCluster
+from tests.harness import ROOT
+from tests.harness.cluster import eventually
+from tests.harness.managed import ManagedCluster
+from tests.harness.secure import KVCTL
+from tests.interop.systems import booted, harness
 
 NAMES = ("web-1", "web-2", "web-3")
 SITE = "nginx/sites-enabled/default"
@@ -37,7 +36,7 @@ def fetch():
     if os.geteuid() != 0 or not os.path.exists(booted.SYSTEMD):
         return None
     program = subprocess.check_output(
-        [os.path.join(ROOT, "tests", "unpacked"), "nginx-common", "nginx", "nginx"], text=True)
+        [os.path.join(ROOT, "tests/tools/unpacked"), "nginx-common", "nginx", "nginx"], text=True)
     return str(pathlib.Path(program.strip()).parents[2])
 
 

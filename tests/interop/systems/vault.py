@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """Two Vault servers with etcd storage and high availability on kvd, while a client writes secrets.
 No acknowledged secret may be lost. Part of make interop."""
 
@@ -6,11 +6,10 @@ import json
 import unittest
 from typing import Any
 
-import harness
-import fetch
-import ports
-from cluster import eventually
-from harness import PASSWORD, SECONDS, Load, Server, Store
+from tests.harness import fetch, ports
+from tests.harness.cluster import eventually
+from tests.interop.systems import harness
+from tests.interop.systems.harness import PASSWORD, SECONDS, Load, Server, Store
 
 VERSION = "2.0.1"
 LOCK_SECONDS = 15  # Vault's default lock_timeout

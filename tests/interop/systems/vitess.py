@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env tests/tools/python
 """The unchanged tests of Vitess' package etcd2topo with kvd in place of etcd, and vitess_test.go on
 three members. Part of make interop."""
 
@@ -8,10 +8,10 @@ import tempfile
 import unittest
 from typing import Optional
 
-import harness
-import fetch
-from cluster import SERVER
-from harness import Store, run_go_test
+from tests.harness import fetch
+from tests.harness.cluster import SERVER
+from tests.interop.systems import harness
+from tests.interop.systems.harness import Store, run_go_test
 
 VERSION = "v0.24.4"
 NEEDS_VTCTLDCLIENT = "TestEtcd2TopoGetTabletsPartialResults"

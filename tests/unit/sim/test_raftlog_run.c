@@ -48,7 +48,7 @@ Test(raftlog_run, other_seeds_give_other_runs)
     cr_assert_neq(run(1, 0).trace, run(2, 0).trace);
 }
 
-/* The others are looked for by suites of their own, see tests/suites.py. */
+/* The others are looked for by suites of their own, see tests/runner/suites.py. */
 Test(raftlog_run, two_leaderships_in_one_term_are_found)
 {
     for (uint64_t seed = 1; seed <= 1000; seed++) {

@@ -1,5 +1,5 @@
-/* Mapping a valid token's claims to a user. tests/cluster/test_issuers.py covers loading
- * and rotating keys, and the errors that clients see. */
+/* Mapping a valid token's claims to a user. tests/cluster/security/test_issuers.py
+ * covers loading and rotating keys, and the errors that clients see. */
 #include "node/auth/issuers.h"
 
 #include <criterion/criterion.h>

@@ -1,5 +1,5 @@
 /* When a source of keys loads and what it keeps, with real commands and simulated time.
- * What clients and operators see: tests/cluster/test_key_rotation.py. */
+ * What clients and operators see: tests/cluster/security/test_key_rotation.py. */
 #include "node/auth/key_source.h"
 
 #include <criterion/criterion.h>

@@ -1,5 +1,5 @@
 /* Key files as providers publish them: which keys are accepted, skipped and rejected.
- * tests/cluster/test_issuers.py covers tokens signed with them. */
+ * tests/cluster/security/test_issuers.py covers tokens signed with them. */
 #include "node/auth/trusted_keys.h"
 
 #include <criterion/criterion.h>

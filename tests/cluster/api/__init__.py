@@ -1,0 +1,1 @@
+"""What clients see of the RPCs: requests, streams, leases, locks and quotas."""

@@ -1,0 +1,1 @@
+"""Taking, archiving, copying and reading backups."""

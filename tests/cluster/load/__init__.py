@@ -1,0 +1,1 @@
+"""Overload, large data, slow clients and scarce resources."""

@@ -1,0 +1,1 @@
+"""Members that join, leave, crash, pause and catch up."""

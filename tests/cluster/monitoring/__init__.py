@@ -1,0 +1,1 @@
+"""What operators see: metrics, alerts, logs, traces, doctor and the console."""

@@ -1,0 +1,1 @@
+"""Recovery from disasters: restores, quorum loss, standby clusters and the runbooks."""

@@ -1,0 +1,1 @@
+"""TLS, certificates, authentication, permissions and the audit log."""

@@ -1,0 +1,1 @@
+"""Creating a cluster and starting members: options, addresses, the guide and the supervisor."""

@@ -1,0 +1,255 @@
+#!/usr/bin/env tests/tools/python
+"""Follows the guide in order, on machines with its addresses and the packages' paths.
+
+Each command runs in a shell as it is printed, and must print the lines that follow it. Only two
+placeholders are filled in: TOKEN and the example's time. The test itself does only what the guide's
+prose asks for. The machines are those of tests/operator, so the test needs root.
+test_runbooks_backup.py runs the off-site command.
+"""
+
+import contextlib
+import os
+import pathlib
+import re
+import subprocess
+import time
+import unittest
+
+from tests.harness import names, report
+from tests.harness.cluster import ROOT, WORK, eventually, is_kvd, reference_etcd
+from tests.harness.managed import SECONDS
+from tests.harness.managed_runbook import console_steps, missing_lines, section
+from tests.harness.process import Running
+from tests.operator.machines import (  # after support, which sets the import path
+    BACKUPS, CONFIG, HOME, Site)
+
+GUIDE = pathlib.Path(ROOT, "docs/guide")
+EXAMPLE_TIME = '"2026-12-18 14:05"'
+PROMPTS = ("m1", "m2", "m3", "m4", "app", "admin", "prometheus")
+
+
+class Pages(unittest.TestCase):
+    def test_next_links_follow_the_order_of_the_readme(self):
+        row = re.search(r"^\| \*\*Guide.*", pathlib.Path(ROOT, "README.md").read_text("utf-8"),
+                        re.MULTILINE)[0]
+        pages = [pathlib.Path(ROOT, name).resolve() for name in re.findall(r"\((\S+\.md)\)", row)]
+        linked = [(page.parent / name).resolve() for page in pages
+                  for line in re.findall(r"^Next: .*", page.read_text("utf-8"), re.MULTILINE)
+                  for name in re.findall(r"\((\S+\.md)\)", line)]
+        self.assertEqual(list(dict.fromkeys(linked)), pages[1:])
+
+    def test_wrong_documented_output_is_detected(self):
+        printed = "kept 7 keys in /tmp/a\nOK\n"
+        self.assertEqual(missing_lines("kept 12 keys in ...\n...\nOK\n", printed), [])
+        for line in ("lost 7 keys", "kept all keys", "7 keys", "OK ... again"):
+            self.assertEqual(missing_lines(line, printed), [line])
+
+    def test_the_guide_and_the_examples_use_no_frozen_feature(self):
+        frozen = (r"--signal|--backup\s|--group|--profile|kvd init .*--force"
+                  r"|release rollback \S+( -|\n)|deploy/(compose|kubernetes)")
+        listed = subprocess.run(["find", GUIDE, ROOT + "/README.md", ROOT + "/examples", "-name",
+                                 "*.md", "-o", "-name", "*.sh"], stdout=subprocess.PIPE, text=True,
+                                check=True).stdout.splitlines()
+        self.assertIn(str(GUIDE / "install.md"), listed)
+        self.assertEqual([path for path in listed
+                          if re.search(frozen, pathlib.Path(path).read_text("utf-8"))], [])
+
+
+@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.may_run_isolated(),
+                     "needs kvd, root and namespaces")
+class Guide(unittest.TestCase):
+    def setUp(self):
+        assert names.INSIDE in os.environ, "run this file as a program"
+        logs = os.path.join(WORK, "guide")
+        os.makedirs(logs, exist_ok=True)
+        self.site = self.enterContext(contextlib.closing(Site(logs)))
+        self.machines = {prompt: self.site.new_machine(backup_disk=True) for prompt in PROMPTS}
+        self.tokens = []
+        self.time = None
+        self.followed = set()
+
+    def in_shell(self, command):
+        return "sh", "-c", "cd %s && %s" % (HOME, command)
+
+    def must(self, prompt, command):
+        result = self.machines[prompt].run(*self.in_shell(command))
+        self.assertEqual(result.returncode, 0, "%s: %s" % (command, result.stdout))
+        return result.stdout
+
+    def follow(self, page, heading, failing=None):
+        """Runs a section. Only the commands that contain `failing` may and must fail."""
+        self.followed.add((page, heading))
+        printed = []
+        for prompt, command, documented in console_steps(page, heading):
+            if "TOKEN" in command:
+                command = command.replace("TOKEN", self.tokens.pop())
+            if EXAMPLE_TIME in command:
+                command = command.replace(EXAMPLE_TIME, self.time)
+            result = self.machines[prompt].run(*self.in_shell(command))
+            self.assertEqual(result.returncode != 0, failing is not None and failing in command,
+                             "%s: exit code %d\n%s" % (command, result.returncode, result.stdout))
+            self.assertEqual(missing_lines(documented, result.stdout), [],
+                             command + "\n" + result.stdout)
+            if command == "systemctl restart kvd":  # the real unit waits too
+                self.wait_healthy(prompt)
+            self.tokens += re.findall(r"kvdt1_[\w-]+", result.stdout)
+            printed.append(result.stdout)
+        self.assertTrue(printed, "%s has no commands under %s" % (page, heading))
+        return printed
+
+    def wait_healthy(self, prompt):
+        eventually("the cluster is healthy",
+                   lambda: self.must(prompt, "kvctl endpoint health --cluster"), SECONDS, 0.3)
+
+    def pass_second(self):
+        """Returns after the present second has ended, with its time."""
+        second = int(time.time())
+        time.sleep(max(0, second + 1.05 - time.time()))
+        return time.strftime('"%F %T"', time.gmtime(second))
+
+    def wait_archived(self):
+        revision = int(re.search(r'"revision":(\d+)',
+                                 self.must("m1", "kvctl put /last x -w json"))[1])
+        eventually("m1 archives revision %d" % revision, lambda: any(
+            int(end) >= revision for end in re.findall(
+                r"(?m) to .* (\d+)$", self.must("m1", "kvctl snapshot list " + BACKUPS))),
+            SECONDS, 0.3)
+
+    # ---- the pages ----
+
+    def users(self):
+        self.follow("guide/users.md", "Add a user")
+        self.follow("guide/users.md", "Check", failing="/other")
+        token = self.must("m1", "kvctl invite --user root 2>/dev/null").strip()
+        self.must("admin", "kvctl login " + token)
+
+    def configuration(self):
+        page, running = "guide/configuration.md", "Run a program with it"
+        self.must("admin", "mount -t tmpfs none /srv && mkdir /srv/conf &&"
+                           "echo 'port = 8080' >/srv/conf/server.ini")
+        self.follow(page, "Publish a release")
+
+        self.followed.add((page, running))
+        (prompt, command, documented), = console_steps(page, running)
+        app = self.machines[prompt]
+        server = app.path(HOME + "/server")
+        server.write_text('#!/bin/sh\ncat "$KVD_RELOAD_DIR/server.ini"; exec sleep 900\n')
+        server.chmod(0o755)
+        with Running(app.entered(*self.in_shell("exec " + command)), app.environment) as host:
+            host.wait_line("port = 8080", SECONDS)
+            eventually("the host prints its release",
+                       lambda: not missing_lines(documented, "\n".join(host.errors)), SECONDS)
+            eventually("the host has reported", lambda: self.must(
+                "admin", "kvctl get /web.hosts/ --prefix"), SECONDS, 0.3)
+            self.must("admin", "echo 'port = 9090' >/srv/conf/server.ini")
+            self.follow(page, "Publish a change")
+            self.follow(page, "Roll back")
+            self.assertEqual(host.lines, ["port = 8080", "port = 9090", "port = 8080"])
+            self.follow(page, "Check")
+
+    def locks(self):
+        self.follow("guide/locks.md", "Run a command under a lock")
+        self.follow("guide/locks.md", "Fence the job's writes", failing="late")
+        self.follow("guide/locks.md", "Check")
+
+    def monitoring(self):
+        page = "guide/monitoring.md"
+        with self.machines["m1"].path(CONFIG).open("a", encoding="utf-8") as config:
+            config.write(section(page, "Serve metrics").split("```yaml\n")[1].split("```")[0])
+        self.follow(page, "Serve metrics")
+        self.follow(page, "Check")
+
+    def backups(self):
+        self.wait_archived()
+        self.must("m1", "cp /var/lib/kvd-trust/ca.key saved-ca.key")
+        self.follow("guide/backups.md", "Test a restore")
+        self.follow("guide/backups.md", "Check")
+
+    def disaster(self, heading, failing=None):
+        self.follow("guide/disasters.md", heading, failing)
+        self.must("admin", "kvctl cert renew")
+        self.assertEqual(self.follow("guide/disasters.md", "Check")[0].count("is healthy"), 3)
+        self.assertEqual(self.must("app", "kvctl get /app/changed --print-value-only"), "good\n")
+
+    def disasters(self):
+        m1, m2, m3, m4 = (self.machines[name] for name in PROMPTS[:4])
+        self.must("app", "kvctl put /app/changed good")
+        self.time = self.pass_second()
+        self.must("app", "kvctl put /app/changed bad && kvctl del /app/mode")
+        self.disaster("Recover keys")
+
+        m3.power_off()
+        self.disaster("Replace a member")
+
+        m2.stop()
+        m4.power_off()
+        m3.install()
+        m3.power_on()
+        self.disaster("Recover from quorum loss")
+
+        self.wait_archived()
+        for machine in (m3, m2, m1):
+            machine.stop()
+        self.disaster("Restore a cluster")
+
+        self.wait_archived()
+        self.pass_second()
+        self.time = self.pass_second()
+        self.must("app", "kvctl put /app/changed bad")
+        self.wait_archived()
+        self.look_at_the_past()
+        self.disaster("Point-in-time recovery")
+
+    def look_at_the_past(self):
+        """In one shell, which has the copy as a background job. The query waits for its start."""
+        page, heading = "guide/disasters.md", "Look at a point in time"
+        self.followed.add((page, heading))
+        _, commands, documented = zip(*console_steps(page, heading))
+        script = "\n".join(("set -e; trap 'kill $! 2>&- || :' EXIT", *commands))
+        script = script.replace(EXAMPLE_TIME, self.time)
+        script = script.replace(" &\n", " &\nuntil grep -qs 'ready to serve' past/log; do "
+                                        "kill -0 $!; sleep 0.2; done\n")
+        self.assertEqual(missing_lines("".join(documented), self.must("m1", script)), [])
+        self.assertEqual(self.must("app", "kvctl get /app/changed --print-value-only"), "bad\n")
+
+    def migration(self):
+        page = "guide/migration.md"
+        for name in PROMPTS[:3]:
+            self.machines[name].stop()
+            self.machines[name].install()
+        with open("/etc/hosts", "a", encoding="ascii") as hosts:  # in the site's overlay
+            hosts.write("\n10.0.0.254 etcd1\n")
+        url = "http://10.0.0.254:2379"
+        with Running([reference_etcd(), "--data-dir", "/run/etcd", "--listen-client-urls", url,
+                      "--advertise-client-urls", url]):
+            eventually("etcd stores a key", lambda: self.must(
+                "m1", "kvctl --endpoints %s put /old value" % url), SECONDS, 0.3)
+            self.follow(page, "Save a snapshot")
+        self.follow(page, "Create the cluster")
+        self.follow(page, "Enable authentication")
+        self.assertEqual(self.follow(page, "Check"), ["1\n"])
+
+    def test_every_command_runs_as_printed(self):
+        self.follow("guide/install.md", "2. Create the cluster")
+        self.follow("guide/install.md", "Check")
+        self.users()
+        self.configuration()
+        self.locks()
+        self.monitoring()
+        self.backups()
+        self.disasters()
+        self.follow("upgrading.md", "Finalize the upgrade")
+        self.migration()
+
+        self.assertEqual([machine.unit.crash for machine in self.site.machines if
+                          machine.unit.crash], [])
+        self.assertLessEqual({
+            (page, heading) for path in GUIDE.glob("*.md") for page in ["guide/" + path.name]
+            for heading in re.findall(r"(?m)^## (.*)", path.read_text("utf-8"))
+            if console_steps(page, heading)}, self.followed)
+
+
+if __name__ == "__main__":
+    reference_etcd()  # the namespace has no network to fetch it from
+    names.run_isolated()
+    report.main()

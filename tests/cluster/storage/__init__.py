@@ -1,0 +1,1 @@
+"""The data directory: damaged files, full and stalled disks, and space."""
