@@ -110,4 +110,5 @@ def main():
               "%.1f ms at p99" % (puts, found[len(found) // 2], found[len(found) * 99 // 100]))
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -15,12 +15,13 @@ from tests.harness import secure  # first: it configures grpc
 from tests.harness.cluster import Cluster, eventually
 
 REAL = os.environ.get("ETCDCTL", "etcdctl")
-LINKS = tempfile.mkdtemp(prefix="kvd-names-")
+LINKS = os.path.join(tempfile.gettempdir(), "kvd-names-" + os.urandom(4).hex())
 ETCD, ETCDCTL, ETCDUTL = (os.path.join(LINKS, name) for name in ("etcd", "etcdctl", "etcdutl"))
 FORCE = {"--force-new-cluster": None}
 
 
 def setUpModule():
+    os.mkdir(LINKS, 0o700)
     unittest.addModuleCleanup(shutil.rmtree, LINKS)
     for link, program in ((ETCD, cluster.SERVER), (ETCDCTL, secure.KVCTL), (ETCDUTL, secure.KVCTL)):
         os.symlink(os.path.abspath(program), link)

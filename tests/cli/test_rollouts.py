@@ -21,9 +21,11 @@ from tests.harness.cluster import eventually
 SECRET = "hunter"
 ROT13 = ".rot=tr a-z n-za-m"  # turns "uhagre" into SECRET
 needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
-needs_namespaces = unittest.skipUnless(
-    subprocess.run(["unshare", "-pf", "--mount-proc", "true"], capture_output=True).returncode == 0,
-    "needs PID and mount namespaces")
+
+
+def require_namespaces():
+    if subprocess.run(["unshare", "-pf", "--mount-proc", "true"], capture_output=True).returncode:
+        raise unittest.SkipTest("needs PID and mount namespaces")
 
 
 class Failures(RolloutCase):
@@ -69,8 +71,8 @@ class Failures(RolloutCase):
         self.release("v2", "port=2\n")
         self.reports("web-1", trying="v2", failures=None)
 
-    @needs_namespaces
     def test_failures_are_counted_on_a_full_disk(self):
+        require_namespaces()
         os.mkdir(self.path("disk"))
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "none", self.path("disk")],
                        check=True)
@@ -632,8 +634,11 @@ class Integrity(RolloutCase):
         self.assertEqual(os.getxattr(self.path("web-1"), name), acl)
 
 
-@needs_namespaces
 class Containers(RolloutCase):
+    def setUp(self):
+        require_namespaces()
+        super().setUp()
+
     def unshare(self, *args):
         process = subprocess.Popen(["unshare", *args], stdin=subprocess.PIPE, text=True,
                                    stdout=subprocess.PIPE, env=kvctl.clean_environment())

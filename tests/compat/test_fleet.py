@@ -7,13 +7,14 @@ RELEASED is the tree of the released version. The last line is "N passed, N fail
 import os
 import subprocess
 
+from tests.compat.versions import released_tree
 from tests.harness import cli as kvctl
 from tests.harness.cli import OK
 from tests.harness.cli_hosts import HOST, RolloutCase
 from tests.harness.cluster import eventually
 from tests.harness.process import Running
 
-OLD = os.path.join(os.environ["RELEASED"], "build", "kvctl")
+OLD = os.path.join(released_tree(), "build", "kvctl")
 
 
 class MixedFleet(RolloutCase):

@@ -12,13 +12,14 @@ from tests.compat.versions import Cluster  # imports support
 from tests.harness import report
 from tests.harness.cluster import SERVER
 
-OTHER = os.environ["OTHER"]
+OTHER = os.environ.get("OTHER")
 SECONDS = 20  # the timeout of a call
 SIZES = (1, 100, 40000)  # value sizes in bytes; the last one spans several frames
 
 
 class Processors(unittest.TestCase):
     def setUp(self):
+        self.assertTrue(OTHER, "OTHER is not set; run make arm64")
         self.cluster = self.enterContext(Cluster("processors", server=OTHER))
         self.written = {}
 

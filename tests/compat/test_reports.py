@@ -6,12 +6,13 @@ RELEASED is the tree of the released version. The last line is "N passed, N fail
 
 import os
 
+from tests.compat.versions import released_tree
 from tests.harness import cli as kvctl
 from tests.harness.cli import OK
 from tests.harness.cli_hosts import CHECK, RolloutCase
 from tests.harness.process import Running
 
-OLD = os.path.join(os.environ["RELEASED"], "build", "kvctl")
+OLD = os.path.join(released_tree(), "build", "kvctl")
 
 
 class MixedReports(RolloutCase):

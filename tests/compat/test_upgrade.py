@@ -20,13 +20,13 @@ from tests.chaos.crew import Crew
 from tests.chaos.group import check_equal
 from tests.compat import content6
 from tests.compat.versions import (  # imports support
-    BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster, released_server)
+    BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster, released_server, released_tree)
 from tests.harness import kvctl, report
 from tests.harness.client import Refused
 from tests.harness.cluster import ROOT, SERVER, environment, eventually
 from tests.harness.member_each import MemberEach
 
-RELEASED = os.environ["RELEASED"]
+RELEASED = released_tree()
 OLD = released_server()
 HAS_VERSION_6 = os.path.basename(os.path.normpath(RELEASED)) not in BEFORE_VERSION_6
 SEED = int(os.environ.get("SEED", str(int(time.time()))))

@@ -7,7 +7,7 @@ import subprocess
 from tests.chaos.member import state_in
 from tests.compat import content, content6
 from tests.harness.api import Api
-from tests.harness.cluster import Cluster, Member, environment, eventually
+from tests.harness.cluster import ROOT, Cluster, Member, environment, eventually
 from tests.runner.suites import released
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -39,10 +39,15 @@ def sampled():
     return {*released(), *os.listdir(SAMPLES)}
 
 
+def released_tree():
+    """The tree that RELEASED names; by default, that of the last release."""
+    return os.environ.get("RELEASED") or os.path.join(ROOT, "build", "released", released()[-1])
+
+
 def released_server():
-    """The kvd of the tree that RELEASED names."""
-    server = os.path.join(os.environ["RELEASED"], "build", "kvd")
-    if not os.path.exists(server):
+    """The kvd of that tree."""
+    server = os.path.join(released_tree(), "build", "kvd")
+    if "RELEASED" in os.environ and not os.path.exists(server):
         raise SystemExit("%s is missing. tests/compat/build compiles it from the git history: use "
                          "a full git clone, or run git fetch --unshallow." % server)
     return server

@@ -5,6 +5,8 @@ a pool of their own, because Debian's etcd3 module brings older messages of the 
 request is given by its fields: api.call("v3lockpb.Lock/Lock", name=b"n", lease=7).
 """
 
+import collections.abc
+import functools
 import glob
 import os
 import queue
@@ -40,17 +42,32 @@ class Method:
 
 def message(name):
     """The class of a message: message("etcdserverpb.WatchRequest")."""
-    if name not in classes:
-        classes[name] = message_factory.MessageFactory(pool).GetPrototype(
-            pool.FindMessageTypeByName(name))
-    return classes[name]
+    with loading:
+        loaded_files()
+        if name not in classes:
+            classes[name] = message_factory.MessageFactory(pool).GetPrototype(
+                pool.FindMessageTypeByName(name))
+        return classes[name]
 
 
-def load():
-    found = {}
+def constructor(name):
+    """Like message, for a constant: it runs protoc-c only when a message is created."""
+    return lambda **fields: message(name)(**fields)
+
+
+@functools.cache
+def loaded_files():
     files = described()
     for file in files:
         pool.Add(file)
+    return files
+
+
+@functools.cache
+def load():
+    found = {}
+    with loading:
+        files = loaded_files()
     for file in files:
         for service in file.service:
             for row in service.method:
@@ -59,9 +76,23 @@ def load():
     return found
 
 
+class Methods(collections.abc.Mapping):
+    """Each Method by its name, loaded on first use."""
+
+    def __getitem__(self, name):
+        return load()[name]
+
+    def __iter__(self):
+        return iter(load())
+
+    def __len__(self):
+        return len(load())
+
+
+loading = threading.Lock()
 pool = descriptor_pool.DescriptorPool()
 classes = {}
-methods = load()
+methods = Methods()
 
 
 def failure(error):

@@ -49,6 +49,8 @@ def manual_reason(test: unittest.TestCase) -> str:
 @functools.cache
 def server_has_init() -> bool:
     """Decided by the version, so that a broken kvd init fails the tests."""
+    if "SERVER" not in os.environ:
+        return True
     if not shutil.which(SERVER):
         return False
     text = subprocess.run([SERVER, "--version"], capture_output=True, text=True, timeout=60,

@@ -7,6 +7,7 @@ exits unexpectedly fails the test; see exits.py.
 """
 
 import contextlib
+import functools
 import itertools
 import os
 import shutil
@@ -45,11 +46,14 @@ def environment():
 
 def is_kvd():
     """Whether SERVER is kvd: some promises are not etcd's."""
+    if "SERVER" not in os.environ:
+        return True
     shown = subprocess.run([SERVER, "--version"], capture_output=True, text=True, timeout=10,
                            check=False)
     return "kvd" in shown.stdout
 
 
+@functools.cache
 def reference_etcd():
     """Path of the etcd to compare with: Debian's, or with ETCD=newest the latest upstream
     release. Fetches it on first use, and raises if that fails."""
@@ -58,6 +62,13 @@ def reference_etcd():
         [os.path.join(tools, "unpacked"), "etcd-server", "etcd"]
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=1200,
                           check=True).stdout.strip()
+
+
+class ReferenceEtcd(os.PathLike):
+    """reference_etcd() as a constant, which fetches nothing until a member needs the path."""
+
+    def __fspath__(self):
+        return reference_etcd()
 
 
 def eventually(what, condition, seconds=READY_SECONDS, pause=0.02):
@@ -105,7 +116,7 @@ class Member:
 
     def __init__(self, name, folder, server=SERVER):
         self.name = name
-        self.server = server
+        self.server = os.fspath(server)
         self.folder = folder
         self.data_dir = os.path.join(folder, name)
         self.log_path = os.path.join(folder, name + ".log")

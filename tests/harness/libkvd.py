@@ -1,14 +1,20 @@
 """A libkvd client inside the test's process, for tests that act between its calls."""
 
 import ctypes
+import functools
 import os
 from typing import Any, List, Sequence
 
 from tests.harness.cluster import ROOT
 
-LIBRARY = ctypes.CDLL(os.environ.get("LIBKVD", os.path.join(ROOT, "build", "libkvd.so")))
-LIBRARY.kvd_lock_left_ms.restype = ctypes.c_int64
 TRACE = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_char_p)
+
+
+@functools.cache
+def library() -> ctypes.CDLL:
+    loaded = ctypes.CDLL(os.environ.get("LIBKVD", os.path.join(ROOT, "build", "libkvd.so")))
+    loaded.kvd_lock_left_ms.restype = ctypes.c_int64
+    return loaded
 
 
 class Options(ctypes.Structure):
@@ -49,7 +55,7 @@ class Failed(Exception):
 
 def call(name: str, *arguments: Any) -> None:
     error = Error()
-    if getattr(LIBRARY, name)(*arguments, ctypes.byref(error)) != 0:
+    if getattr(library(), name)(*arguments, ctypes.byref(error)) != 0:
         raise Failed(error.text.decode())
 
 
@@ -62,7 +68,7 @@ class Lock:
         self.pointer = ctypes.c_void_p()
 
     def is_held(self) -> bool:
-        return bool(LIBRARY.kvd_lock_left_ms(self.pointer) > 0)
+        return bool(library().kvd_lock_left_ms(self.pointer) > 0)
 
     def release(self) -> None:
         call("kvd_lock_release", self.pointer)
@@ -87,7 +93,7 @@ class Client:
         result = ctypes.c_void_p()
         call("kvd_get", self.pointer, Keys(key=text(key)),
              ctypes.byref(GetOptions(serializable=serializable)), ctypes.byref(result))
-        LIBRARY.kvd_result_free(result)
+        library().kvd_result_free(result)
 
     def lock(self, name: str, ttl_s: int) -> Lock:
         lock = Lock()
@@ -96,7 +102,7 @@ class Client:
         return lock
 
     def cancel(self) -> None:
-        LIBRARY.kvd_cancel(self.pointer)
+        library().kvd_cancel(self.pointer)
 
     def close(self) -> None:
-        LIBRARY.kvd_close(self.pointer)
+        library().kvd_close(self.pointer)

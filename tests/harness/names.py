@@ -23,8 +23,13 @@ A, AAAA, SRV = 1, 28, 33
 NO_ERROR, NO_SUCH_NAME = 0, 3
 
 
+def is_isolated():
+    """Whether run_isolated has restarted this program."""
+    return INSIDE in os.environ
+
+
 def may_run_isolated():
-    return INSIDE in os.environ or subprocess.run(
+    return subprocess.run(
         ["unshare", "--mount", "--net", "true"], capture_output=True, check=False).returncode == 0
 
 

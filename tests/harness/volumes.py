@@ -14,7 +14,12 @@ INSIDE = "KVD_TEST_NAMESPACE"
 
 
 def may_mount():
-    return INSIDE in os.environ or subprocess.run(
+    """Whether main has restarted this program in a mount namespace."""
+    return INSIDE in os.environ
+
+
+def may_unshare():
+    return subprocess.run(
         ["unshare", "--mount", "true"], capture_output=True, check=False).returncode == 0
 
 
@@ -60,7 +65,7 @@ class Disk:
 
 
 def main():
-    if INSIDE not in os.environ and may_mount():
+    if INSIDE not in os.environ and may_unshare():
         os.environ[INSIDE] = "1"
         os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
     report.main()

@@ -12,11 +12,11 @@ from etcd3 import etcdrpc
 
 from tests.harness import api
 from tests.harness.client import CHANNEL_OPTIONS
-from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.harness.cluster import SERVER, Cluster, ReferenceEtcd
 from tests.interop import generator
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 CALL_SECONDS = 15
 AGREE_SECONDS = 8  # in which both must have told the same; etcd catches up every 100 ms
 SHRINK_RUNS = 60

@@ -12,8 +12,8 @@ from etcd3 import etcdrpc
 from tests.harness import api
 from tests.interop import etcdctl
 
-LOCK, UNLOCK = (api.message("v3lockpb.%sRequest" % name) for name in ("Lock", "Unlock"))
-CAMPAIGN, LEADER = (api.message("v3electionpb.%sRequest" % name)
+LOCK, UNLOCK = (api.constructor("v3lockpb.%sRequest" % name) for name in ("Lock", "Unlock"))
+CAMPAIGN, LEADER = (api.constructor("v3electionpb.%sRequest" % name)
                     for name in ("Campaign", "Leader"))
 
 KEYS = [b"a", b"a/1", b"a/2", b"b", b"b/1", b"c", b"\0", b"\xff", b"\xff\xff", b"k\0k"]

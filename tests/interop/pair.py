@@ -10,10 +10,10 @@ import unittest
 
 from tests.harness.api import Api
 from tests.harness.client import Failed
-from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.harness.cluster import SERVER, Cluster, ReferenceEtcd
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 
 
 class Side:

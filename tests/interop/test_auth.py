@@ -12,10 +12,10 @@ import etcd3
 import grpc
 from tests.harness import report
 from tests.harness import secure  # before grpc is loaded
-from tests.harness.cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
+from tests.harness.cluster import ROOT, SERVER, Cluster, eventually, is_kvd, ReferenceEtcd
 from tests.interop import etcdctl
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 QUICK = {"--bcrypt-cost": "4"}
 

@@ -17,23 +17,23 @@ import time
 import unittest
 
 from tests.harness import report
-from tests.harness.api import Stream, message, methods
+from tests.harness.api import Stream, constructor, message, methods
 from tests.harness.client import Refused, etcdrpc, op_delete, op_put
 from tests.harness.cluster import (ROOT, SERVER, WORK, Cluster, environment, eventually,
-                                   reference_etcd)
+                                   ReferenceEtcd)
 from tests.harness.kvctl import KVCTL
 from tests.harness.managed import ManagedCluster
 from tests.harness.secure import SecureCluster
 from tests.interop import bolt_file
 from tests.interop.bolt_file import File, delete, put, revision
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 LONG = bool(os.environ.get("LONG"))
 SECONDS = 120
 TTL = 3600
 FAST_LOGIN = {"--bcrypt-cost": "4"}
 HASH = b"$2a$04$" + b"a" * 53
-User, Role = message("authpb.User"), message("authpb.Role")
+User, Role = constructor("authpb.User"), constructor("authpb.Role")
 
 
 def run(*command, **variables):

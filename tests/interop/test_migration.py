@@ -18,11 +18,11 @@ from tests.harness import report
 from tests.harness.api import Stream, methods
 from tests.harness.client import Failed, etcdrpc
 from tests.harness.cluster import (ROOT, SERVER, WRAPPER, Cluster, environment, eventually,
-                                   reference_etcd)
+                                   ReferenceEtcd)
 from tests.harness.kvctl import KVCTL
 from tests.harness.secure import SecureCluster
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 LONG = bool(os.environ.get("LONG"))
 SECONDS = 60
 KEYS = 5000 if LONG else 500

@@ -19,9 +19,9 @@ import unittest
 from tests.harness import kvctl, report
 from tests.harness.api import Api
 from tests.harness.client import Failed
-from tests.harness.cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
+from tests.harness.cluster import SERVER, WRAPPER, Cluster, environment, eventually, ReferenceEtcd
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 SECONDS = float(os.environ.get("MIRROR_SECONDS", "0"))
 SEED = int(os.environ.get("SEED", "1"))
 REQUEST_MAX = 1536 << 10

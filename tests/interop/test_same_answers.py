@@ -10,10 +10,10 @@ import re
 import unittest
 
 from tests.harness import report
-from tests.harness.cluster import SERVER, Cluster, reference_etcd
+from tests.harness.cluster import SERVER, Cluster, ReferenceEtcd
 from tests.interop import etcdctl
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 MANY = 129
 LARGE = b"v" * (2 * 1024 * 1024 - 1024)
 FULL_BYTES = 2000000

@@ -10,10 +10,10 @@ import time
 import unittest
 
 from tests.harness import report
-from tests.harness.cluster import SERVER, eventually, is_kvd, reference_etcd
+from tests.harness.cluster import SERVER, eventually, is_kvd, ReferenceEtcd
 from tests.interop import etcdctl, tls_side
 
-ETCD = reference_etcd()
+ETCD = ReferenceEtcd()
 CONNECTION = 2  # kvctl's exit code: no endpoint could be used
 
 

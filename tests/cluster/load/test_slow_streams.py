@@ -32,7 +32,7 @@ PACED_SECONDS = 25 if LONG else 1
 KEYS = 40000 if LONG else 15000
 VALUE = b"v" * 800
 TABLE = {"key": b"table/", "range_end": b"table0"}
-STREAM = methods["etcdserverpb.KV/RangeStream"]
+STREAM = "etcdserverpb.KV/RangeStream"
 
 
 class Pace(NamedTuple):
@@ -106,9 +106,10 @@ class SlowStreams(unittest.TestCase):
     def read_with_python(self, n_streams: int, n_connections: int, pace: Pace) -> list[int]:
         with contextlib.ExitStack() as stack:
             calls = [stack.enter_context(Api(self.member.endpoint)).channel.unary_stream(
-                STREAM.path, STREAM.request.SerializeToString, lambda chunk: chunk.count(b"table/"))
+                methods[STREAM].path, methods[STREAM].request.SerializeToString,
+                lambda chunk: chunk.count(b"table/"))
                 for _ in range(n_connections)]
-            streams = [call(STREAM.request(**TABLE), timeout=PATIENCE_SECONDS)
+            streams = [call(methods[STREAM].request(**TABLE), timeout=PATIENCE_SECONDS)
                        for call in itertools.islice(itertools.cycle(calls), n_streams)]
             keys = read_in_step(streams) if pace == IN_STEP else read_all_paced(streams, pace)
         return keys

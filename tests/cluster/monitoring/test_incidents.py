@@ -78,7 +78,7 @@ def chosen() -> list[Incident]:
             and (RELEASED or one.steps is not upgrade)]
 
 
-@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.may_run_isolated(),
+@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.is_isolated(),
                      "needs kvd, root and namespaces")
 class Incidents(unittest.TestCase):
     def setUp(self):

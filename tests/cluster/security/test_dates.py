@@ -19,8 +19,8 @@ from tests.harness.trust_dirs import SECONDS, openssl, path_in, presented, store
 LIBRARIES = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 YEAR = 365 * 86400
 LIFETIME = 300  # ten of them are less than the hour by which certificates are backdated
-REPORT = api.methods["kvd.v1.Diagnosis/Report"]
-INVITE = api.methods["kvd.v1.Trust/Invite"]
+REPORT = "kvd.v1.Diagnosis/Report"
+INVITE = "kvd.v1.Trust/Invite"
 PUT_REQUEST = b"\x0a\x01k\x12\x01v"
 
 
@@ -36,8 +36,8 @@ def set_clock(member, seconds):
 
 def clock_error(member, of):
     """In seconds, as the member reports it."""
-    call = member.client.channel.unary_unary(REPORT.path)
-    reply = REPORT.reply.FromString(call(b"", SECONDS))
+    call = member.client.channel.unary_unary(api.methods[REPORT].path)
+    reply = api.methods[REPORT].reply.FromString(call(b"", SECONDS))
     peer = next(one for one in reply.peers if one.name == of.name)
     return (peer.vitals.wall_ms - reply.wall_ms) / 1000
 
@@ -183,7 +183,8 @@ class WrongClock(Base):
         wrong = self.cluster.followers()[0]
         self.addCleanup(set_clock, wrong, 0)
         key, secret = enrolling.Key(self.cluster.folder), os.urandom(32)
-        self.cluster.leader().client.channel.unary_unary(INVITE.path)(INVITE.request(
+        invite = api.methods[INVITE]
+        self.cluster.leader().client.channel.unary_unary(invite.path)(invite.request(
             id=hashlib.sha256(secret).digest(), user="root").SerializeToString(), SECONDS)
         for seconds in (YEAR, -YEAR):
             wrong.terminate()

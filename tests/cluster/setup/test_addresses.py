@@ -80,7 +80,7 @@ class NamedCluster(SecureCluster):
         return {member.name + ".test": member.host for member in self.members}
 
 
-@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.is_isolated(), "no namespaces here, and port 53 is another's")
 class Names(unittest.TestCase):
     def test_members_wait_for_names_that_do_not_resolve_yet(self):
         with names.Names() as known, NamedCluster("not-yet") as cluster:
@@ -148,7 +148,7 @@ class DiscoveredCluster(NamedCluster):
                     ("127.0.0.1", member.client_port) for member in self.members]}
 
 
-@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.is_isolated(), "no namespaces here, and port 53 is another's")
 class Discovery(unittest.TestCase):
     def kvctl(self, cluster, *arguments):
         own = os.path.join(cluster.pki, "root")

@@ -55,7 +55,7 @@ class Pages(unittest.TestCase):
                           if re.search(frozen, pathlib.Path(path).read_text("utf-8"))], [])
 
 
-@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.may_run_isolated(),
+@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.is_isolated(),
                      "needs kvd, root and namespaces")
 class Guide(unittest.TestCase):
     def setUp(self):

@@ -68,7 +68,7 @@ class Ipv6Cluster(Cluster):
     member_type = Ipv6Member
 
 
-@unittest.skipUnless(is_kvd() and names.may_run_isolated(), "needs kvd and namespaces")
+@unittest.skipUnless(is_kvd() and names.is_isolated(), "needs kvd and namespaces")
 class Wildcard(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:

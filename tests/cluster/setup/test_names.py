@@ -40,7 +40,7 @@ def silent(address, port):
         yield
 
 
-@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.is_isolated(), "no namespaces here, and port 53 is another's")
 class Names(unittest.TestCase):
     def test_a_silent_first_address(self):
         """Members and clients connect to the second address."""

@@ -90,7 +90,7 @@ def listen_urls(member: ManagedMember) -> list[str]:
                       pathlib.Path(member.config_file).read_text("ascii"))
 
 
-isolated = unittest.skipUnless(is_kvd() and names.may_run_isolated(), "needs kvd and namespaces")
+isolated = unittest.skipUnless(is_kvd() and names.is_isolated(), "needs kvd and namespaces")
 
 
 @isolated
