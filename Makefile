@@ -448,7 +448,7 @@ export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_r
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
 .PHONY: check unit servers tests layers style sim sim-coverage chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
-.PHONY: soak bench check-long check-bare mutate
+.PHONY: headers canaries soak bench check-long check-bare mutate
 check: ## build and run the first test stage
 	@tests/run
 
@@ -459,6 +459,10 @@ unit: $(UNIT_BIN) ## run the unit tests under sanitizers
 	@tests/run unit
 
 servers: all $(B)/man/man1/kvctl.1 $(B)/fail/kvd # what tests with real members run
+
+headers: $(GEN_H) # what the linters read
+
+canaries: $(CANARY_BIN) # programs that the sanitizers must reject
 
 tests: servers $(B)/san/kvd $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim $(CHAOS_BIN) \
        $(MUTATE_BIN) # what both test stages run
@@ -491,10 +495,10 @@ released: # the versions that compat holds this one against
 released-%: # one of them, by its commit
 	@tests/compat/build $*
 
-compat: all released $(B)/fail/kvd $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
+compat: servers released $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
 	@tests/run --soak --built compat
 
-interop: all $(B)/fail/kvd ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
+interop: servers ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
 	@deploy/deps frameworks
 	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console \
 		interop/feed_recipes kubernetes systems frameworks tracing newest govet

@@ -11,6 +11,9 @@ import sys
 
 from tests.runner import judge
 
+STAGE = 1
+NEEDS = ["canaries"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 # program, what its output must match to be red for the right reason (None: stays green)

@@ -5,6 +5,9 @@ import importlib.machinery
 import importlib.util
 import os
 
+STAGE = 1
+NEEDS = []
+
 GUARD = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cost", "run")
 loader = importlib.machinery.SourceFileLoader("cost", GUARD)
 cost = importlib.util.module_from_spec(importlib.util.spec_from_loader("cost", loader))

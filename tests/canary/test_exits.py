@@ -9,6 +9,9 @@ import unittest
 from tests.harness import exits, report
 from tests.harness.cluster import Cluster, eventually
 
+STAGE = 1
+NEEDS = ["servers"]
+
 NEVER_SECONDS = 3600  # longer than the suite's time limit
 
 

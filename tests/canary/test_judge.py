@@ -6,6 +6,9 @@ import sys
 
 from tests.runner import judge
 
+STAGE = 1
+NEEDS = []
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 TESTS = os.path.dirname(HERE)
 SYNTHESIS = "[====] Synthesis: Tested: %d | Passing: %d | Failing: %d | Crashing: 0"

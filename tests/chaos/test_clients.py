@@ -41,6 +41,9 @@ from tests.harness import io_threads, secure
 from tests.harness.cluster import ROOT
 from tests.harness.pace import PACE
 
+STAGE = 3
+NEEDS = ["servers", "build/libkvd.so", "build/libkvd.so.0", "chaos-tools"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 FLEET = os.path.join(HERE, "fleet")
 BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))

@@ -7,6 +7,9 @@ import unittest
 
 from tests.harness import report
 
+STAGE = 3
+NEEDS = ["servers", "chaos-tools"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 LIMIT_SECONDS = 400

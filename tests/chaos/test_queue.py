@@ -19,6 +19,9 @@ from tests.harness.client import Client
 from tests.harness.cluster import ROOT, Cluster, Member, eventually
 from tests.lib import drivers, packages
 
+STAGE = 3
+NEEDS = ["servers", "build/libkvd.so", "build/libkvd.so.0", "chaos-tools"]
+
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FAULTS = int(os.environ.get("FAULTS", "5"))
 SEED = int(os.environ.get("SEED", random.randrange(1000000)))

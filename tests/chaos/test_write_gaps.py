@@ -16,6 +16,9 @@ from tests.chaos.crew import Crew
 from tests.chaos.group import READY_SECONDS, Group
 from tests.harness import report
 
+STAGE = 1
+NEEDS = []
+
 
 class WriteGaps(unittest.TestCase):
     def setUp(self):

@@ -19,6 +19,9 @@ from collections.abc import Iterator
 from tests.harness import ROOT, cli_relay, report, secure
 from tests.harness.cluster import Cluster, Member
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl")))
 NAME = "kvctl get /name -w raw"
 PASSWORD = "s3cret-of-root"

@@ -12,6 +12,9 @@ import unittest
 from tests.harness import report
 from tests.interop import tls_side
 
+STAGE = 2
+NEEDS = ["servers"]
+
 OK, INPUT, CONDITION, ARGUMENTS = 0, 3, 4, 128
 DAY = 86400
 

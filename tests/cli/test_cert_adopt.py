@@ -12,6 +12,9 @@ from tests.harness.logins import WAIT, key_id, listed
 from tests.harness.managed import User
 from tests.harness.secure import SecureClient, SecureCluster, cert, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class Adopt(unittest.TestCase):
     def test_adopted_keys_follow_a_rotation(self) -> None:

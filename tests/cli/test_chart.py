@@ -16,6 +16,9 @@ import yaml
 
 from tests.harness import ROOT, fetch, report
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CHART = pathlib.Path(ROOT, "deploy/helm")
 ROLLING = {"updateStrategy": "RollingUpdate"}
 FIRST_VALUES = {  # the defaults of chart 0.1.0

@@ -14,6 +14,9 @@ import unittest
 
 from tests.harness import cli as kvctl, timing
 
+STAGE = 2
+NEEDS = ["servers"]
+
 BASE = "/test-tab"
 LIMIT = 20  # seconds to wait for a shell's output
 TAB, ENTER = "\t", "\r"

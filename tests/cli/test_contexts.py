@@ -12,6 +12,9 @@ import unittest
 
 from tests.harness import ROOT, cluster, report, secure
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 OK, ERROR, INPUT, CONDITION, ARGUMENTS = 0, 1, 3, 4, 128
 

@@ -15,6 +15,9 @@ import unittest
 from tests.harness import ports, report
 from tests.harness.cluster import ROOT, SERVER, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 LIMIT_SECONDS = 60
 EXIT_CONFIG = 2

@@ -12,6 +12,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster, environment
 from tests.harness.kvctl import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def kvctl(endpoints: list[str], command: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run([KVCTL, "--endpoints", ",".join(endpoints), *command.split()],

@@ -28,6 +28,9 @@ from tests.harness.cli import KVCTL
 from tests.harness.cli_servers import ManagedServer
 from tests.harness.cluster import SERVER, WORK, WRAPPER, Cluster, eventually
 
+STAGE = 3
+NEEDS = ["servers"]
+
 LIMIT = 60  # seconds for anything that is waited for
 LOST = 122
 FOLDER = pathlib.Path(WORK, "environments")

@@ -14,6 +14,9 @@ from tests.harness import cluster, ports, report
 from tests.harness import secure  # first: it configures grpc
 from tests.harness.cluster import Cluster, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 REAL = os.environ.get("ETCDCTL", "etcdctl")
 LINKS = os.path.join(tempfile.gettempdir(), "kvd-names-" + os.urandom(4).hex())
 ETCD, ETCDCTL, ETCDUTL = (os.path.join(LINKS, name) for name in ("etcd", "etcdctl", "etcdutl"))

@@ -11,6 +11,9 @@ from tests.harness import cli as kvctl
 from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK
 from tests.harness.cli_keys import ROOT, Case
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FENCED = 7
 
 

@@ -16,6 +16,9 @@ from tests.harness.cluster import eventually
 from tests.harness.feed import (COPY_INDEX, STORE, Record, deduplicate, field, read_records, recipe,
                                 replica)
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ERROR, INPUT, COMPACTED, NOT_FOUND, ARGUMENTS = 1, 3, 6, 127, 128
 FILE, KEY = ("--state", "state"), ("--state-key", "position")
 REREAD = ("--on-compacted", "reread")

@@ -23,6 +23,9 @@ from tests.harness.cluster import WRAPPER, eventually
 from tests.harness.feed import COPY_INDEX, STORE, deduplicate, field, read_records
 from tests.harness.managed import User
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CHANGES = int(os.environ.get("CHANGES", "100000" if os.environ.get("LONG") else "3200"))
 SEED = int(os.environ.get("SEED", random.randrange(10**6)))
 CHANGES_PER_FAULT = max(400, CHANGES // 96)

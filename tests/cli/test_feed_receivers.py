@@ -11,6 +11,9 @@ from tests.harness.cluster import eventually
 from tests.harness.feed import recipe
 from tests.harness.feed_receivers import InfluxDB, Kafka, Receiver
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KEYS = [b"/app/%02d" % i for i in range(15)]
 
 

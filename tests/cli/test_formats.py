@@ -15,6 +15,9 @@ import yaml
 from tests.harness import cli as kvctl, cli_keys
 from tests.harness.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ROUNDS = int(os.environ.get("ROUNDS", "90" if os.environ.get("LONG") == "1" else "3"))
 SEED = int(os.environ.get("SEED", "1"))
 PIECES = [*"\n\r\t \"'\\#:-,[]{}&*!|>%@`$;?~=.01aé😀\x85\u2028\u2029", "\r\n", ": ", " #", "- ",

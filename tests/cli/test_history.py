@@ -15,6 +15,9 @@ from tests.harness import cli as kvctl
 from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 COMPACTED = 6
 
 KEY = BASE + "/a"

@@ -18,6 +18,9 @@ from tests.harness.cli import CONDITION, INPUT, OK, run
 from tests.harness.cli_hosts import CHECK, HOST, HostCase
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 # For tests in which the program must get to its exit or its output within the settle period.
 SETTLE = ("--settle", "1s")
 

@@ -16,6 +16,9 @@ import unittest
 
 from tests.harness import ROOT, cluster, report, secure
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl")))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 ROUNDS = int(os.environ.get("ROUNDS", "30"))

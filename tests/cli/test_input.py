@@ -15,6 +15,9 @@ from tests.harness.cluster import SERVER, Cluster, eventually
 from tests.harness.managed import ManagedCluster, Result, run
 from tests.harness.secure import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 NAMESPACES = ["unshare", "--map-root-user", "--net", "--mount"]
 
 

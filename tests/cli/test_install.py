@@ -14,6 +14,9 @@ import unittest
 
 from tests.harness import ROOT, report
 
+STAGE = 2
+NEEDS = ["servers", "all"]  # it runs make, so the whole build must have ended
+
 EXPOSURE = 2.0  # the highest acceptable score of systemd-analyze security
 
 

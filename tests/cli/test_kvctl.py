@@ -28,6 +28,9 @@ from tests.harness.cli import (ARGUMENTS, BASE, CONDITION, CONNECTION, ERROR, ET
 from tests.harness.cli_servers import manual
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class Values(Case):
     def store(self, pairs):

@@ -19,6 +19,9 @@ import yaml
 from tests.harness import cli as kvctl, cli_keys
 from tests.harness.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ROUNDS = int(os.environ.get("ROUNDS", "40"))
 SEED = int(os.environ.get("SEED", "1"))
 SAFE = ["a", "x y", "", "007", "1.10", "no", "null", "2024-01-02", 0, -5, 0.5, True]

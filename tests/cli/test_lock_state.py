@@ -14,6 +14,9 @@ from tests.harness import cli_relay, report
 from tests.harness.cli_servers import manual, needs_managed
 from tests.harness.client import etcdrpc
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CONDITION = 4
 LEASE, OTHER = 0x766b4147c6f7192d, 0x766b4147c6f7192e
 HOLDER, WAITER, RELEASED = f"lock/{LEASE:x}", f"lock/{OTHER:x}", f"released/{LEASE:x}"

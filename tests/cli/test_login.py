@@ -17,6 +17,9 @@ from tests.harness.logins import key_id, killed_at, listed, openssl, with_clock
 from tests.harness.managed import ManagedCluster, Result, User, run
 from tests.harness.secure import KVCTL, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class Impostor:
     """A TLS server that records what it receives after the handshake."""

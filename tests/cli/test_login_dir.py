@@ -13,6 +13,9 @@ from tests.harness.logins import WAIT, shorten
 from tests.harness.managed import Result, files, run
 from tests.harness.secure import KVCTL, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 UNPRIVILEGED = (["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
                 if os.geteuid() == 0 else [])
 

@@ -16,6 +16,9 @@ from tests.harness.cli_background import LIMIT
 from tests.harness.cli_hosts import HOST, RolloutCase
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CONFIGURATION = """daemon off;
 pid nginx.pid;
 events {}

@@ -11,6 +11,9 @@ from tests.harness import cli_relay, report, secure
 from tests.harness.cli_servers import manual, needs_managed
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 PERIOD = 300
 START = 1_800_000_000  # of a period

@@ -11,6 +11,9 @@ from tests.harness import kvctl, report
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.process import Running
 
+STAGE = 2
+NEEDS = ["servers"]
+
 JOB = ("--", "sh", "-c", "echo pid $$; exec sleep 300")
 
 

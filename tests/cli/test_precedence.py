@@ -14,6 +14,9 @@ from typing import Any
 
 from tests.harness import ROOT, report
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 ROUNDS = int(os.environ.get("ROUNDS", "400"))

@@ -15,6 +15,9 @@ from tests.harness.cli import CONDITION, ERROR, INPUT, OK
 from tests.harness.cli_release import P, Case
 from tests.harness.cli_servers import needs_managed
 
+STAGE = 2
+NEEDS = ["servers"]
+
 WITHDRAWN = "warning: only a canary was withdrawn; the hosts now get %s\n"
 
 

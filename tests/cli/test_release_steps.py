@@ -17,6 +17,9 @@ from tests.harness.cli_release import P
 from tests.harness.cli_servers import needs_managed
 from tests.harness.cluster import Cluster, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 PROD = kvctl.BASE + "/prod"
 
 

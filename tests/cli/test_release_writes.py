@@ -17,6 +17,9 @@ from tests.harness.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
 from tests.harness.client import etcdrpc
 from tests.harness.cluster import eventually
 
+STAGE = 3
+NEEDS = ["servers"]
+
 APP = BASE + "/app"
 OTHER = BASE + "/other"
 QUOTA = BASE + "/"

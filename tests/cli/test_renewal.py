@@ -18,6 +18,9 @@ from tests.harness.logins import WAIT, count_cas, key_id, killed_at, listed, sho
 from tests.harness.managed import ManagedCluster, User, run
 from tests.harness.secure import KVCTL, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ACCESS_ACL = "system.posix_acl_access"
 POLL = 0.2  # seconds between attempts that start kvctl
 

@@ -9,6 +9,9 @@ from tests.harness import cli_relay, report
 from tests.harness.cli_servers import manual, needs_managed
 from tests.harness.cluster import eventually
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ERROR, CONNECTION, COMPACTED, LOST = 1, 2, 6, 122
 # Runs the script $1 once the file go exists.
 LATER = ("--", "sh", "-c", 'touch $0.runs; until [ -e go ]; do sleep 0.05; done; eval "$1"')

@@ -18,6 +18,9 @@ from tests.harness.cli_background import LIMIT
 from tests.harness.cli_hosts import CHECK, HOST, RolloutCase
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECRET = "hunter"
 ROT13 = ".rot=tr a-z n-za-m"  # turns "uhagre" into SECRET
 needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")

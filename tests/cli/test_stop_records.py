@@ -18,6 +18,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import eventually
 from tests.harness.process import Running
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KEPT = 16
 RECORD = json.dumps({"state": "stopped",
                      "last": {"release": "v1", "wanted": "v1", "state": "runs"}}).encode()

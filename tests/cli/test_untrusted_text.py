@@ -11,6 +11,9 @@ import unittest
 from tests.harness import ROOT, cluster, report
 from tests.harness.cli_servers import ManagedServer
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 HOSTILE = "é\x9b31m\x85\x7f"
 CONTROL = "[\x00-\x08\x0b-\x1f\x7f-\x9f]"

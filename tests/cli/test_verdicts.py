@@ -14,6 +14,9 @@ from tests.harness.cli_hosts import CHECK, HOST, RolloutCase
 from tests.harness.cli_servers import start_server
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class VerdictCase(RolloutCase):
     def verdicts(self, prefix=None):

@@ -16,6 +16,9 @@ from tests.harness.cli_relay import BUILD, JOB, Case
 from tests.harness.cli_servers import Fixture, manual, needs_managed
 from tests.harness.cluster import ROOT, eventually
 
+STAGE = 3
+NEEDS = ["servers"]
+
 COMPACTED, LOST = 6, 122
 HOLDERS = (("lock", "svc"), ("elect", "svc", "me"))
 

@@ -22,6 +22,9 @@ from tests.harness.cli_background import BASE, LIMIT, Case
 from tests.harness.cli_servers import manual
 from tests.harness.cluster import eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 COMPACTED, FENCED, NOT_ACQUIRED, LOST = 6, 7, 121, 122
 NO_REACTION = 0.5  # seconds to watch for a reaction that must not come, so load cannot fail a test
 EVENT = re.compile(rb'(?m)(?=^PUT$|^DELETE$|^"Type" : |"kv":)')  # in each output format

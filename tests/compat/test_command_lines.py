@@ -25,6 +25,9 @@ from tests.harness.client import etcdrpc
 from tests.harness.cluster import SERVER, eventually
 from tests.harness.managed_runbook import is_archived
 
+STAGE = 2
+NEEDS = ["servers", "released-last"]
+
 # Intended differences from the last release: a pattern for the reported line, and the reason.
 ALLOWED = {}
 

@@ -7,6 +7,9 @@ from tests.compat import differences, expectations
 from tests.harness import report
 from tests.runner import suites
 
+STAGE = 3
+NEEDS = []
+
 TEST = "    0.5.0 cli/load test_a:3"
 SOURCE = """class Case(TestCase):
     def test_a(self):

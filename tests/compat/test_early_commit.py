@@ -10,6 +10,9 @@ from tests.compat.versions import released_server
 from tests.harness import report
 from tests.harness.cluster import SERVER, eventually
 
+STAGE = 2
+NEEDS = ["servers", "released-93147cc2"]  # 0.6.0, the last without early commit
+
 SETTING = "early-commit: true\n"
 
 

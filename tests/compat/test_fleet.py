@@ -14,6 +14,9 @@ from tests.harness.cli_hosts import HOST, RolloutCase
 from tests.harness.cluster import eventually
 from tests.harness.process import Running
 
+STAGE = 3
+NEEDS = ["servers", "released-last"]
+
 OLD = os.path.join(released_tree(), "build", "kvctl")
 
 

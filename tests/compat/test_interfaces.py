@@ -13,6 +13,9 @@ import unittest
 from tests.compat import differences
 from tests.harness import ROOT, report
 
+STAGE = 3
+NEEDS = ["servers"]
+
 
 def read(tree, pattern):
     return "".join(path.read_text(encoding="utf-8") for path in sorted(tree.glob(pattern)))

@@ -25,6 +25,9 @@ from tests.harness.managed_runbook import is_archived
 from tests.harness.process import Running
 from tests.harness.secure import read
 
+STAGE = 3
+NEEDS = ["servers", "released-last"]
+
 OLD = released_server()
 WRITES = 10  # acknowledged through each member after each restart
 PAUSE_SECONDS = 0.02  # between two writes through a member

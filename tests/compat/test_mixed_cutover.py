@@ -9,6 +9,9 @@ import os
 from tests.harness import report
 from tests.harness.cutover import SECONDS, CutoverCase, Step
 
+STAGE = 2
+NEEDS = ["servers", "released-c11b3cf7"]
+
 
 class Mixed(CutoverCase):
     def setUp(self):

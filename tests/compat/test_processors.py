@@ -12,6 +12,9 @@ from tests.compat.versions import Cluster  # imports support
 from tests.harness import report
 from tests.harness.cluster import SERVER
 
+STAGE = 3
+NEEDS = ["servers"]
+
 OTHER = os.environ.get("OTHER")
 SECONDS = 20  # the timeout of a call
 SIZES = (1, 100, 40000)  # value sizes in bytes; the last one spans several frames

@@ -12,6 +12,9 @@ from tests.harness.cli import OK
 from tests.harness.cli_hosts import CHECK, RolloutCase
 from tests.harness.process import Running
 
+STAGE = 2
+NEEDS = ["servers", "released-93147cc2"]  # 0.6.0, the last without stop records
+
 OLD = os.path.join(released_tree(), "build", "kvctl")
 
 

@@ -17,6 +17,9 @@ from tests.harness import report
 from tests.harness.cluster import SERVER
 from tests.harness.kvctl import KVCTL
 
+STAGE = 1
+NEEDS = ["servers"]
+
 CLOSED_LEASE = "\n  closed True"
 
 

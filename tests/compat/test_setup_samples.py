@@ -15,6 +15,9 @@ from tests.harness.logins import shorten
 from tests.harness.managed import files, run, tokens_in
 from tests.harness.secure import read
 
+STAGE = 1
+NEEDS = ["servers"]
+
 
 class SetupSamples(unittest.TestCase):
     def for_each_version(self, check, *arguments):

@@ -26,6 +26,9 @@ from tests.harness.client import Refused
 from tests.harness.cluster import ROOT, SERVER, environment, eventually
 from tests.harness.member_each import MemberEach
 
+STAGE = 3
+NEEDS = ["servers", "released-last", "chaos-tools"]
+
 RELEASED = released_tree()
 OLD = released_server()
 HAS_VERSION_6 = os.path.basename(os.path.normpath(RELEASED)) not in BEFORE_VERSION_6

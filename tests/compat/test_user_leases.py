@@ -10,6 +10,9 @@ from tests.harness.app_cluster import UserApi
 from tests.harness.cluster import SERVER
 from tests.harness.managed import run
 
+STAGE = 2
+NEEDS = ["servers", "released-93147cc2"]  # 0.6.0, the last without closed leases
+
 
 class UserLeases(unittest.TestCase):
     def test_a_command_fails_if_it_leaves_a_lease_that_the_user_can_renew(self):

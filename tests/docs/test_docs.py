@@ -16,6 +16,9 @@ import unittest
 
 from tests.harness import ROOT, cluster, report, secure
 
+STAGE = 1
+NEEDS = ["servers"]
+
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 SLOW = bool(os.environ.get("SLOW"))
 QUICK_SECONDS, SLOW_SECONDS = 60, 1200  # of all blocks of a page

@@ -15,6 +15,9 @@ from tests.harness import ROOT, report
 from tests.harness.error_page import retry_classes
 from tests.runner import suites
 
+STAGE = 1
+NEEDS = []
+
 STATUS = re.compile(r'^API_STATUS\((\w+),\s*GRPC_(\w+),((?:\s*"[^"]*")+)\)', re.MULTILINE)
 RETRY_CLASSES = {"yes", "after a fix", "unknown outcome", "applied"}
 

@@ -9,6 +9,9 @@ import yaml
 from tests.engines import images, machine, managed, scenario
 from tests.engines.scenario import THREE
 
+STAGE = 3
+NEEDS = ["servers"]
+
 
 class Docker(scenario.Scenario):
     other_engine = r"\b(kubectl|helm)\b"

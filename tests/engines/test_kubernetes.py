@@ -16,6 +16,9 @@ from tests.engines import images, machine, managed, scenario
 from tests.engines.scenario import THREE
 from tests.harness import fetch
 
+STAGE = 3
+NEEDS = ["servers"]
+
 VERSION = "1.34.3"
 PROGRAMS = {
     ("kubernetes-server", VERSION): ("kube-apiserver", "kube-controller-manager", "kube-scheduler"),

@@ -7,6 +7,9 @@ from tests.harness import report
 from tests.interop import etcdctl
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ALARM = "etcdserverpb.Maintenance/Alarm"
 KV = "etcdserverpb.KV/"
 LEASE = "etcdserverpb.Lease/"

@@ -15,6 +15,9 @@ from tests.harness import secure  # before grpc is loaded
 from tests.harness.cluster import ROOT, SERVER, Cluster, eventually, is_kvd, ReferenceEtcd
 from tests.interop import etcdctl
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ETCD = ReferenceEtcd()
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 QUICK = {"--bcrypt-cost": "4"}

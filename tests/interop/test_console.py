@@ -18,6 +18,9 @@ from tests.harness.rest import Rest, b64
 from tests.interop import browser
 from tests.interop.browser import Keys
 
+STAGE = 2
+NEEDS = ["servers"]
+
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
 MANUAL = pathlib.Path(browser.ROOT, "docs", "console.md")
 MANY = 12000

@@ -17,7 +17,7 @@ import time
 import unittest
 
 from tests.harness import report
-from tests.harness.api import Stream, constructor, message, methods
+from tests.harness.api import Stream, constructor, methods
 from tests.harness.client import Refused, etcdrpc, op_delete, op_put
 from tests.harness.cluster import (ROOT, SERVER, WORK, Cluster, environment, eventually,
                                    ReferenceEtcd)
@@ -26,6 +26,9 @@ from tests.harness.managed import ManagedCluster
 from tests.harness.secure import SecureCluster
 from tests.interop import bolt_file
 from tests.interop.bolt_file import File, delete, put, revision
+
+STAGE = 2
+NEEDS = ["servers"]
 
 ETCD = ReferenceEtcd()
 LONG = bool(os.environ.get("LONG"))

@@ -8,6 +8,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster, eventually
 from tests.interop import etcdctl
 
+STAGE = 1
+NEEDS = ["servers"]
+
 LOCK_TTL = 8  # etcdctl gives up if an election and its reconnection take longer
 
 

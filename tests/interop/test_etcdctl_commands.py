@@ -15,6 +15,9 @@ import unittest
 from tests.harness import cluster, report
 from tests.interop import etcdctl
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(cluster.ROOT, "build", "kvctl")))
 MISSING = {"check perf", "check datascale", "downgrade cancel", "downgrade enable",
            "downgrade validate", "make-mirror", "options", "--auth-jwt-token"}

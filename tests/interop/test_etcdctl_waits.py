@@ -10,6 +10,9 @@ from tests.harness.cluster import eventually
 from tests.interop import etcdctl
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 WAIT_SECONDS = 0.5
 LIVE_SECONDS = 0.1  # each change then comes in a response of its own
 

@@ -17,6 +17,9 @@ from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import ROOT, Cluster, eventually
 from tests.harness.process import Running
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LIMIT_SECONDS = 60
 BUILD_SECONDS = 900
 LANGUAGES = os.environ.get("LANGUAGES", "python").split()

@@ -15,6 +15,9 @@ from tests.harness.client import op_put
 from tests.harness.cluster import ROOT, WRAPPER, eventually
 from tests.harness.feed import deduplicate, recipe, replica
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 240
 KAFKA = """
 node.id=1

@@ -7,6 +7,9 @@ from tests.harness import report
 from tests.harness.rest import Rest, b64
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 # Like newer etcd versions, kvd returns 400 where etcd 3.4 returns 412.
 STATUS = {412: 400}
 OWN = ("cluster_id", "member_id", "raft_term")

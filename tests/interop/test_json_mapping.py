@@ -18,6 +18,9 @@ from tests.harness import api, report
 from tests.harness.rest import Rest, b64
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 JSONPB, PROTOJSON = "jsonpb", "protojson"
 Spelling = collections.namedtuple("Spelling", "text accepted dissenters")
 

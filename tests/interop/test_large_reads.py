@@ -19,6 +19,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import Cluster
 from tests.interop import pair
 
+STAGE = 2
+NEEDS = ["servers"]
+
 READS = int(os.environ.get("READS", "60"))
 SEED = int(os.environ.get("SEED", random.SystemRandom().getrandbits(32)))
 KEYS = 3000

@@ -8,6 +8,9 @@ from tests.harness.client import Failed
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 from tests.interop.pair import PairTest
 
+STAGE = 1
+NEEDS = ["servers"]
+
 LEASE = "etcdserverpb.Lease/"
 KV = "etcdserverpb.KV/"
 LARGEST = (1 << 63) - 1

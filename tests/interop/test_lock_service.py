@@ -9,6 +9,9 @@ from tests.harness.cluster import eventually
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LOCK = "v3lockpb.Lock/"
 ELECTION = "v3electionpb.Election/"
 LEASE = "etcdserverpb.Lease/"

@@ -7,6 +7,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster, eventually
 from tests.interop import etcdctl
 
+STAGE = 2
+NEEDS = ["servers"]
+
 NOWHERE = "--peer-urls=http://127.0.0.1:1"  # the URL of a new member that never starts
 NOT_READY = b"can only promote a learner member which is in sync with leader"
 

@@ -22,6 +22,9 @@ from tests.harness.cluster import (ROOT, SERVER, WRAPPER, Cluster, environment, 
 from tests.harness.kvctl import KVCTL
 from tests.harness.secure import SecureCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ETCD = ReferenceEtcd()
 LONG = bool(os.environ.get("LONG"))
 SECONDS = 60

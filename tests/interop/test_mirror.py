@@ -21,6 +21,9 @@ from tests.harness.api import Api
 from tests.harness.client import Failed
 from tests.harness.cluster import SERVER, WRAPPER, Cluster, environment, eventually, ReferenceEtcd
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ETCD = ReferenceEtcd()
 SECONDS = float(os.environ.get("MIRROR_SECONDS", "0"))
 SEED = int(os.environ.get("SEED", "1"))

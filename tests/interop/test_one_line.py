@@ -11,6 +11,9 @@ from tests.harness.client import Failed, prefix_end
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.interop import etcdctl
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LOCK = "v3lockpb.Lock/"
 ELECTION = "v3electionpb.Election/"
 OURS = "kvd.v1.Lock/"

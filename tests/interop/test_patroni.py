@@ -18,6 +18,9 @@ from tests.harness.cluster import Cluster, eventually
 from tests.harness.secure import SecureCluster
 from tests.interop import patroni_nodes
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 90  # for a new primary or replica; a dead node's lease must expire first
 
 fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches PostgreSQL")

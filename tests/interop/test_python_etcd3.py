@@ -9,6 +9,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
+STAGE = 1
+NEEDS = ["servers"]
+
 TIMEOUT_SECONDS = 10
 
 

@@ -10,6 +10,9 @@ from tests.harness import report
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 from tests.interop.pair import PairTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 TIMEOUT_SECONDS = 10
 SHORT_SECONDS = 1
 

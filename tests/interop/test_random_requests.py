@@ -14,6 +14,9 @@ from tests.harness import report
 from tests.interop import differential, generator
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEEDS = [int(os.environ["SEED"])] if "SEED" in os.environ else \
     [1, 2, 3][:int(os.environ.get("SEEDS", "4"))] + [
         random.randrange(1 << 32) for _ in range(int(os.environ.get("SEEDS", "4")) - 3)]

@@ -13,6 +13,9 @@ from tests.harness import report
 from tests.harness.cluster import SERVER, Cluster, ReferenceEtcd
 from tests.interop import etcdctl
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ETCD = ReferenceEtcd()
 MANY = 129
 LARGE = b"v" * (2 * 1024 * 1024 - 1024)

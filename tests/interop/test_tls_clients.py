@@ -13,6 +13,9 @@ from tests.harness import report
 from tests.harness.cluster import SERVER, eventually, is_kvd, ReferenceEtcd
 from tests.interop import etcdctl, tls_side
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ETCD = ReferenceEtcd()
 CONNECTION = 2  # kvctl's exit code: no endpoint could be used
 

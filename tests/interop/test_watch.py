@@ -6,6 +6,9 @@ from tests.harness.client import prefix_end
 from tests.interop import etcdctl  # noqa: F401  (makes the cluster library importable)
 from tests.interop.pair import PairTest
 
+STAGE = 1
+NEEDS = ["servers"]
+
 WATCH = "etcdserverpb.Watch/Watch"
 QUIET_SECONDS = 0.4
 LARGE = 300 * 1024

@@ -12,6 +12,9 @@ from tests.harness.app_cluster import login_files
 from tests.harness.cluster import ROOT
 from tests.lib import drivers, package_errors, packages
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def setUpModule():
     drivers.build_go()

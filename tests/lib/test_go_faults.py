@@ -6,6 +6,9 @@ import unittest
 from tests.harness import report
 from tests.lib import drivers, package_faults
 
+STAGE = 3
+NEEDS = ["servers"]
+
 
 def setUpModule() -> None:
     drivers.build_go()

@@ -19,6 +19,9 @@ from tests.harness.relay import RelayedAppCluster
 from tests.lib import packages
 from tests.lib.drivers import ROOT
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 90
 MAIN = """package main
 

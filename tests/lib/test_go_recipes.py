@@ -23,6 +23,9 @@ from tests.harness.cluster import Cluster, Member, eventually
 from tests.lib import drivers, packages
 from tests.lib.go_case import SECONDS, Case
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LONG = os.environ.get("LONG")
 PERIOD = 365 * 86400  # seconds; the longest that kvctl accepts
 TOO_LARGE = "v" * (4 << 20)

@@ -16,6 +16,9 @@ from tests.lib import drivers, packages
 from tests.lib.drivers import Driver, Failed
 from tests.lib.go_case import Case
 
+STAGE = 2
+NEEDS = ["servers"]
+
 MANY = 10_000 if os.environ.get("LONG") else 1_000
 NO_LEADER = {"Key": "", "Value": "", "Token": 0}
 

@@ -30,6 +30,9 @@ from tests.lib import packages
 from tests.lib.drivers import Failed
 from tests.lib.libkvd_connect import Contexts
 
+STAGE = 2
+NEEDS = ["servers"]
+
 TESTS = os.path.join(ROOT, "tests")
 FOLDER = os.path.join(ROOT, "build", "lib-tests", os.environ.get("SUITE", "by-hand"))
 PREFIX = "/opt/kvd"

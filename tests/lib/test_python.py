@@ -28,6 +28,9 @@ from kvd._members import Members, parse
 from kvd._tasks import now
 from kvd._wire import Message, encode
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def run_pytest(case, *command, **variables):
     """Runs a copy of the tests of the package and its examples, outside the checkout."""

@@ -12,6 +12,9 @@ from tests.harness.secure import read
 from tests.lib import readers
 from tests.lib.client_files import ClientFiles
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SERVED = "ok tls as app"
 DAMAGE = {
     "empty": lambda pem: b"",

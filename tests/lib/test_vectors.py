@@ -14,6 +14,9 @@ from tests.lib import readers
 from tests.lib.client_files import ClientFiles
 from tests.lib.fake_member import NEW_CLUSTER
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FIELDS = {"name", "files", "kvctl", "kvctl-sees", "writes", "open", "sees", "expect", "except"}
 REPLACED = "a recovery has replaced"
 

@@ -9,6 +9,9 @@ import unittest
 
 from tests.harness import report
 
+STAGE = 2
+NEEDS = []
+
 MODEL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "early_commit.pml")
 CUTOVER = os.path.join(os.path.dirname(MODEL), "cutover.pml")
 

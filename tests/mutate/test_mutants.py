@@ -10,6 +10,9 @@ import unittest
 
 from tests.mutate.mutants import mutants
 
+STAGE = 2
+NEEDS = []
+
 SOURCE = """\
 #include <stdio.h>
 #define SMALL(n) ((n) < 2)

@@ -35,6 +35,9 @@ from tests.power.recovery import Recovery
 from tests.power.scenarios import SCENARIOS
 from tests.power.testbed import OUTPUT, RECORDER, Testbed, Violation
 
+STAGE = 3
+NEEDS = ["servers"]
+
 STATES = int(os.environ.get("STATES", "180"))
 SEED = os.environ.get("SEED", "1")
 JOBS = int(os.environ.get("JOBS", "4"))

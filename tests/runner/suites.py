@@ -10,7 +10,7 @@ import glob
 import os
 import re
 
-from tests.runner import stages
+from tests.runner import declarations, stages
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PYTHON = os.path.join(ROOT, "tests", "tools", "python")
@@ -40,14 +40,7 @@ LANGUAGES = {"check": "python", "soak": "python go java node"}  # of examples/; 
 LONG = {"check": "", "soak": "1"}  # tests that take long where they add little
 KILLS = {"check": "30", "soak": "150"}
 DRILLS = {"check": "4", "soak": "50"}  # of disaster recovery
-MICROSECOND_RELEASE = "643fac5d"  # 0.3.0; some drills begin with a cluster that it restored
 UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
-BEFORE_EARLY_COMMIT = "93147cc2"  # 0.6.0
-BEFORE_STOP_RECORDS = "93147cc2"
-BEFORE_CLOSED_LEASES = "93147cc2"
-BEFORE_PARKED_KEYS = "c11b3cf7"  # 0.7.0
-BEFORE_CALLER = "93147cc2"  # its members do not tell the console who is calling
-LOWER_CLUSTER_VERSION = "93147cc2"  # the last release from which an upgrade needs finalization
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -213,13 +206,15 @@ ON_DISK = ("bench/", "build", "chaos/", "deb", "engines/", "limits/", "tsan/chao
 
 
 class Suite:
-    def __init__(self, name, command, limit_seconds, alone=False, variables=None, needs=()):
+    def __init__(self, name, command, limit_seconds, alone=False, variables=None, needs=(),
+                 source=None):
         self.name = name
         self.command = command
         self.limit_seconds = limit_seconds
         self.alone = alone
         self.variables = variables or {}
-        self.needs = needs  # make targets besides the servers and the command itself
+        self.needs = list(needs)  # make targets besides the command itself
+        self.source = source  # the test file that declares its stage
         self.on_disk = name.startswith(ON_DISK)
         self.is_unit = "/tests/unit/" in command[0]
         self.is_build = name.startswith("build/")
@@ -227,7 +222,12 @@ class Suite:
 
     @property
     def stage(self):
-        return stages.stage_of(self.name, self.members)
+        declared = self.source and declarations.stage(path(self.source))
+        return stages.stage_of(self.name, declared, self.members)
+
+    @property
+    def needs_only_servers(self):
+        return set(self.needs) <= {"servers"}
 
 
 def path(*parts):
@@ -235,7 +235,24 @@ def path(*parts):
 
 
 def script(name, relative, limit_seconds, **more):
-    return Suite(name, [PYTHON, path(relative)], limit_seconds, **more)
+    """A Python program. A test file adds the needs that it declares; a given RELEASED replaces
+    its released version."""
+    suite = Suite(name, [PYTHON, path(relative)], limit_seconds, **more)
+    if not os.path.basename(relative).startswith("test_"):
+        return suite
+    suite.source = relative
+    for target in declarations.needs(path(relative)):
+        if not target.startswith("released-"):
+            suite.needs.append(target)
+        elif "RELEASED" not in suite.variables:
+            commit = target.removeprefix("released-")
+            use_release(suite, released()[-1] if commit == "last" else commit)
+    return suite
+
+
+def use_release(suite, commit):
+    suite.variables = dict(suite.variables, RELEASED=path("build/released", commit))
+    suite.needs.append("released-" + commit)
 
 
 def sources(pattern):
@@ -280,17 +297,9 @@ def clusters(effort):
     found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
                     alone=short(source) == "cluster/floods")
              for source in sources("tests/cluster/*/test_*.py")]
-    drills, = [suite for suite in found if suite.name == "cluster/drills"]
-    drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
-    drills.needs = ["released-" + MICROSECOND_RELEASE]
-    older = {"cluster/incidents": LOWER_CLUSTER_VERSION, "cluster/local_console": BEFORE_CALLER}
     for suite in found:
-        if suite.name in older:
-            suite.variables = dict(variables, RELEASED=path("build/released", older[suite.name]))
-            suite.needs = ["released-" + older[suite.name]]
         if effort == "soak" and suite.name in ("cluster/setup", "cluster/init_from"):
-            suite.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
-            suite.needs = ["released-" + UNMANAGED_RELEASE]
+            use_release(suite, UNMANAGED_RELEASE)
     found.append(script("lto/four_uses", "tests/cluster/setup/test_four_uses.py", limit,
                         variables={"SERVER": path("build/lto/kvd")}, needs=["build/lto/kvd"]))
     threads = dict(variables, IO_THREADS="2", IO_INLINE="false", VERIFY_THREADS="1")
@@ -307,15 +316,14 @@ def chaos(effort):
              Suite("chaos/delay", [run, "--seed", "4", "--size", "3", "--plan", CHAOS_DELAY,
                                    "--early-commit"], 300),
              script("chaos/queue", "tests/chaos/test_queue.py", 900 if effort == "check" else 3600,
-                    variables={"FAULTS": QUEUE_FAULTS[effort]},
-                    needs=["build/libkvd.so", "build/libkvd.so.0"]),
+                    variables={"FAULTS": QUEUE_FAULTS[effort]}),
              # Dozens of clients must fail over at once within their TTL, which takes two cores.
              script("chaos/clients", "tests/chaos/test_clients.py",
                     900 if effort == "check" else 10800, variables=CLIENT_FAULTS[effort],
-                    alone=True, needs=["build/libkvd.so", "build/libkvd.so.0"]),
+                    alone=True),
              script("chaos/managed", "tests/chaos/test_clients.py",
                     900 if effort == "check" else 3600, variables=MANAGED_FAULTS[effort],
-                    alone=True, needs=["build/libkvd.so", "build/libkvd.so.0"])]
+                    alone=True)]
     if effort == "soak":
         found += [
             Suite("chaos/long", [run, "--minutes", CHAOS_MINUTES], 5400, alone=True),
@@ -348,7 +356,7 @@ def units(effort):
               "tests/unit/cli/reload/test_model.c": 300}
     return [Suite(source[len("tests/"):-len(".c")].replace("test_", ""),
                   [path("build/san", source[:-len(".c")])],
-                  3600 if long else limits.get(source, 120),
+                  3600 if long else limits.get(source, 120), source=source,
                   variables={"FLIPS": FLIPS[effort], "DAYS": DAYS[effort],
                              "FRESH_SEEDS": "1" if long else "0"})
             for source in sources("tests/unit/**/test_*.c")]
@@ -378,9 +386,7 @@ def clients(effort):
     limit = 600 if effort == "check" else 3600  # a Go suite may have to compile etcd's client
     # At full length, Python must serve thousands of locks within a TTL, which takes a whole core.
     return [script(short(source), source, limit, variables=variables,
-                   alone=effort == "soak" and short(source) == "lib/python",
-                   # It runs make, which must not overlap with the runner's own.
-                   needs=["all"] if short(source) == "cli/install" else ())
+                   alone=effort == "soak" and short(source) == "lib/python")
             for folder in ("lib", "cli", "interop")
             for source in sources("tests/%s/test_*.py" % folder)]
 
@@ -452,7 +458,7 @@ def compatibility(effort):
         old, new = os.path.join(tree, "build"), path("build")
         needs = ["released-" + commit]
         found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
-                            variables={"RELEASED": tree}, needs=needs + ["chaos-tools"]))
+                            variables={"RELEASED": tree}, needs=needs))
         if commit in managed:
             found.append(script("compat/managed-" + commit, "tests/compat/test_managed_upgrade.py",
                                 600, variables={"RELEASED": tree}, needs=needs))
@@ -468,17 +474,11 @@ def compatibility(effort):
                                    300, variables=variables, needs=needs))
         found.append(script("compat/libkvd-" + commit, "tests/lib/test_libkvd.py", 300,
                             variables={"RELEASED": tree}, needs=needs))
-    last = released()[-1]
-    for name, commit, limit in (("early_commit", BEFORE_EARLY_COMMIT, 600),
-                                ("reports", BEFORE_STOP_RECORDS, 300),
-                                ("mixed_cutover", BEFORE_PARKED_KEYS, 600),
-                                ("user_leases", BEFORE_CLOSED_LEASES, 300)):
-        found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, limit,
-                            variables={"RELEASED": path("build/released", commit)},
-                            needs=["released-" + commit]))
+    for name, limit in (("early_commit", 600), ("mixed_cutover", 600), ("reports", 300),
+                        ("user_leases", 300)):
+        found.append(script("compat/" + name, "tests/compat/test_%s.py" % name, limit))
     found.append(script("compat/command_lines", "tests/compat/test_command_lines.py", 1200,
-                        variables={"RELEASED": path("build/released", last), "LONG": LONG[effort]},
-                        needs=["released-" + last]))
+                        variables={"LONG": LONG[effort]}))
     return found + promises(effort)
 
 
@@ -499,18 +499,18 @@ def repository(effort):
     """Their limits allow for waiting, since suites with members have priority."""
     long = effort == "soak"
     return [
-        Suite("lint", [path("tests/tools/lint")], 1800 if long else 900,
+        Suite("lint", [path("tests/tools/lint")], 1800 if long else 900, needs=["headers"],
               variables={"PATHS": "1"} if long else {}),
         Suite("govet", [path("tests/tools/lint"), "--go", "."], 1800 if long else 900),
         Suite("layers", [path("tests/tools/layers")], 600),
-        Suite("style", [path("tests/tools/style")], 600),
-        Suite("symbols", [path("tests/tools/symbols")], 600),
+        Suite("style", [path("tests/tools/style")], 600, needs=["headers"]),
+        Suite("symbols", [path("tests/tools/symbols")], 600, needs=["build/kvctl"]),
         Suite("proof", [path("tests/tools/proof")], 600),
-        script("canary", "tests/canary/test_canary.py", 600,
-               needs=["build/san/" + name[:-len(".c")] for name in sources("tests/canary/*.c")]),
+        script("canary", "tests/canary/test_canary.py", 600),
         Suite("console", ["nodejs", path("tests/unit/node/pages/console.mjs")], 600),
         script("exits", "tests/canary/test_exits.py", 600),
         script("judge", "tests/canary/test_judge.py", 600),
+        script("runner", "tests/canary/test_runner.py", 600),
         script("cost_judge", "tests/canary/test_cost.py", 600),
         script("chaos/write_gaps", "tests/chaos/test_write_gaps.py", 600),
         script("mutation_operators", "tests/mutate/test_mutants.py", 600),
@@ -550,7 +550,8 @@ def time_limits(effort):
 
     candidates = clusters("check") + clients("check") + units("check") if effort == "soak" else []
     return [Suite("limits/" + suite.name, suite.command, suite.limit_seconds, alone=True,
-                  variables=dict(suite.variables, TIME_LIMITS="1", LEADERS="10"))
+                  variables=dict(suite.variables, TIME_LIMITS="1", LEADERS="10"),
+                  needs=suite.needs)
             for suite in candidates if has_limits(suite)]
 
 
@@ -577,8 +578,7 @@ def thread_sanitized(suites, effort):
     run, server = path("tests/tsan/run"), "build/tsan/kvd"
     amount = ["--plan", CHAOS_TSAN] if effort == "check" else ["--minutes", "10"]
     return [
-        script("tsan/canary", "tests/tsan/test_canary.py", 120,
-               needs=[server, "build/tsan/race"]),
+        script("tsan/canary", "tests/tsan/test_canary.py", 120),
         Suite("tsan/chaos", [run, path("tests/chaos/run"), "--server", path(server), "--seed", "1",
                              "--size", "3", "--rate", TSAN_RATE[effort], *amount],
               400 if effort == "check" else 1800, needs=[server, "chaos-tools"]),
@@ -596,13 +596,21 @@ def assign_threads(suite):
 
 def targets(chosen):
     """What make has to build for some suites."""
-    found = {"servers"}
+    found = set()
     for suite in chosen:
         program = os.path.relpath(suite.command[0], ROOT)
         found.update(suite.needs)
         if program.startswith("build/"):
             found.add(program)
     return sorted(found)
+
+
+def select(found, word):
+    """The suites whose name begins with the word, or else those of that test file or directory."""
+    place = os.path.normpath(os.path.join("tests", word.removeprefix("tests/"))) + "/"
+    return [suite for suite in found if suite.name.startswith(word)] or \
+        [suite for suite in found if suite.source and (suite.source + "/").startswith(place) and
+         not suite.name.startswith(("lto/", "newest/"))]
 
 
 def all_suites(effort):
@@ -614,6 +622,8 @@ def all_suites(effort):
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True
+        if not suite.source:
+            suite.needs.append("servers")
         if not os.environ.get("IO_THREADS"):
             assign_threads(suite)
     own = simulations(effort) + units(effort) + fuzzing(effort)

@@ -8,6 +8,9 @@ import unittest
 
 from tests.harness import ROOT, report
 
+STAGE = 3
+NEEDS = ["servers", "build/tsan/kvd", "build/tsan/race"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 RACE = os.path.join(ROOT, "build", "tsan", "race")
 

@@ -22,6 +22,9 @@ from tests.harness.managed import User, tokens_in
 from tests.harness.managed_runbook import section
 from tests.vms.machine import IMAGE, SECONDS, Machine, create_bridge, power_off
 
+STAGE = 3
+NEEDS = ["servers"]
+
 POWER_OFFS = int(os.environ.get("POWER_OFFS", "20"))
 SEED = int(os.environ.get("SEED", random.randrange(10 ** 6)))
 FOLDER = os.path.join(IMAGE, "run")

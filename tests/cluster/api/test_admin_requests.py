@@ -15,6 +15,9 @@ from tests.harness.cluster import Cluster, Member, eventually
 from tests.harness.managed import ManagedCluster
 from tests.harness.secure import SecureCluster, SecureMember, read
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ANY_TIME = {"--strict-reconfig-check=false": None}
 ADD, REMOVE, UPDATE, PROMOTE = ("etcdserverpb.Cluster/Member" + verb
                                 for verb in ("Add", "Remove", "Update", "Promote"))

@@ -9,6 +9,9 @@ from tests.harness import report
 from tests.harness.api import Api
 from tests.harness.cluster import SERVER, Cluster, eventually, is_kvd
 
+STAGE = 1
+NEEDS = ["servers"]
+
 MAINTENANCE = "etcdserverpb.Maintenance/"
 CANCEL = 2
 

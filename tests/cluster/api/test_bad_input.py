@@ -11,6 +11,9 @@ from tests.harness.api import Api
 from tests.harness.client import Failed
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 1
+NEEDS = ["servers"]
+
 OURS = "kvd.v1.Lock/"
 KV = "etcdserverpb.KV/"
 GOOD = dict(name=b"n", lease=1, hold="h")

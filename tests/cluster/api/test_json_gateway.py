@@ -11,6 +11,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.rest import Rest, b64
 
+STAGE = 1
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 LARGE = 1536 * 1024  # --max-request-bytes
 KEY = {"key": b64("k")}

@@ -12,6 +12,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster
 from tests.harness.leases import LeaseTest
 
+STAGE = 3
+NEEDS = ["servers"]
+
 ROUNDS = max(1, int(os.environ.get("KILLS", "30")) // 30)
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 

@@ -22,6 +22,9 @@ from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import WRAPPER, Cluster, environment, eventually, is_kvd
 from tests.harness.history import History, current_revision
 
+STAGE = 2
+NEEDS = ["servers"]
+
 EVENTS = max(4, int(os.environ.get("KILLS", "30")) // 3)
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 MODES = fenced.MODES if is_kvd() else ("etcd-txn",) * 4

@@ -16,6 +16,9 @@ from tests.harness import api, report
 from tests.harness.cluster import ROOT, Cluster, eventually
 from tests.harness.rest import Rest, b64
 
+STAGE = 1
+NEEDS = ["servers"]
+
 REFLECTION = ["grpc.reflection.%s.ServerReflection/ServerReflectionInfo" % version
               for version in ("v1", "v1alpha")]
 

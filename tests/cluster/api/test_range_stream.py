@@ -12,6 +12,9 @@ from tests.harness.api import Api, Failed
 from tests.harness.client import CHANNEL_OPTIONS, op_put
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STREAM = "etcdserverpb.KV/RangeStream"
 KEYS = 3000
 VALUE = b"v" * 10000  # in total far more than socket buffers and windows hold

@@ -11,6 +11,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.rest import Rest, b64
 
+STAGE = 2
+NEEDS = ["servers"]
+
 NEW_ID = "kvd.v1.History/NewRequestID"
 
 

@@ -15,6 +15,9 @@ from tests.harness.client import Refused
 from tests.harness.cluster import Cluster, Member, eventually, is_kvd
 from tests.harness.wire import message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STORE = {"--quota-backend-bytes": "16MiB", "--auto-compaction-retention": "72h"}
 SHORT_LOG = {"--snapshot-count": "50", "--snapshot-catchup-entries": "20",
              "--log-hold-entries": "20", "--bcrypt-cost": "4"}

@@ -14,6 +14,9 @@ from tests.harness.app_cluster import AppCluster, UserApi
 from tests.harness.cluster import eventually
 from tests.harness.kvctl import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LIMIT = 8
 MANY = 100  # more than the limit and the reserve together
 SECONDS = 60

@@ -20,6 +20,9 @@ from tests.harness.client import CHANNEL_OPTIONS, Client, Failed, op_delete, op_
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.history import History, Seen, current_revision
 
+STAGE = 3
+NEEDS = ["servers"]
+
 KILLS = max(2, int(os.environ.get("KILLS", "30")) // 3)
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 WATCH = "etcdserverpb.Watch/Watch"

@@ -16,6 +16,9 @@ from tests.harness.archive import (Writers, folder_of, reaches, restore, schedul
 from tests.harness.cluster import READY_SECONDS, ROOT, Cluster, Member, eventually, is_kvd
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CUTS = ("backup-written=crash@2", "backup-write=error:ENOSPC@3", "backup-write=crash@4",
         "backup-kept=crash@2")
 CUTS = CUTS[:2] if int(os.environ.get("KILLS", "30")) < 100 else CUTS  # soak has all

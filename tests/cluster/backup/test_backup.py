@@ -15,6 +15,9 @@ from tests.harness.client import Failed, etcdrpc
 from tests.harness.cluster import Cluster, environment, eventually, is_kvd
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KILL_POINTS = 12  # points at which a restore is killed
 
 

@@ -13,6 +13,9 @@ from tests.harness import archive, report
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.managed import SECONDS, ManagedCluster, ManagedMember
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", random.randrange(1 << 30)))
 SECRET = b"a value that must not leave the machine"
 # Publishes the list as lists/SUBDIRECTORY, and ends when the test deletes it.

@@ -13,6 +13,9 @@ from tests.harness import archive, kvctl
 from tests.harness.cluster import Cluster, Member, eventually
 from tests.harness.volumes import main, may_mount
 
+STAGE = 2
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 VALUE = os.urandom(MIB)
 SHORT = "the member needs the remaining space"

@@ -10,6 +10,9 @@ from tests.harness import archive, report
 from tests.harness.cluster import READY_SECONDS, eventually
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class CleanStop(unittest.TestCase):
     def start(self, name: str, pipe: str) -> None:

@@ -26,6 +26,9 @@ from tests.harness.observe import events
 from tests.harness.rest import Rest, b64
 from tests.harness.volumes import main, may_mount
 
+STAGE = 2
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 SECONDS = 120
 COMPACTED = 6

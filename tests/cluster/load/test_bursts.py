@@ -14,6 +14,9 @@ from tests.harness.client import Refused, op_put
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.wire import message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SCALE = int(os.environ.get("SCALE", "1"))
 VALUE = b"v" * 500000
 SECONDS = 120

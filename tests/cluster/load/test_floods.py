@@ -16,6 +16,9 @@ from tests.harness import floods, ports, report, secure, timing
 from tests.harness.api import Api
 from tests.harness.cluster import WRAPPER, Cluster, eventually, is_kvd
 
+STAGE = 3
+NEEDS = ["servers"]
+
 HARNESS = os.path.dirname(floods.__file__)
 SECONDS = float(os.environ.get("FLOOD_SECONDS", "0.2"))
 CHOSEN = os.environ.get("FLOOD", "")

@@ -13,6 +13,9 @@ from tests.harness.cluster import WRAPPER, Cluster, eventually, is_kvd
 from tests.harness.transports import (DELETE, GRPC, HOST, KEEP_ALIVE, OPEN_WINDOW, PUT, RANGE,
                                       TRANSPORTS, TXN, WATCH, Rejected, frames)
 
+STAGE = 2
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 VALUE = bytes(range(256)) * 4096
 HUGE = 34           # values: more than a connection may take of the pool

@@ -14,6 +14,9 @@ from tests.harness.api import Api
 from tests.harness.client import Client, Failed
 from tests.harness.cluster import SERVER, Cluster, eventually
 
+STAGE = 3
+NEEDS = ["servers"]
+
 SLOWEST_SECONDS = 2.0
 DEADLINE_SECONDS = 30
 SANITIZED = os.path.basename(os.path.dirname(SERVER)) == "san"

@@ -24,6 +24,9 @@ from tests.harness.io_threads import check_threads_worked, read_by_threads
 from tests.harness.secure import SecureCluster
 from tests.harness.transports import GRPC, HOST, PATIENCE_SECONDS, PUT, RANGE, WATCH, Http2, frames
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", "1"))
 HAND_OVERS = int(os.environ.get("HAND_OVERS", "3"))  # in each direction
 THREADS = {"--io-threads": "2", "--io-inline=false": None}

@@ -19,6 +19,9 @@ from tests.harness.secure import SecureCluster
 from tests.harness.transports import (GRPC, HOST, Http1, INITIAL_WINDOW_SIZE, OPEN_WINDOW, RANGE,
                                       TRANSPORTS as ALL_TRANSPORTS, TXN, Transport, WINDOW, frames)
 
+STAGE = 3
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 KEYS = 24  # far more than windows and sockets hold
 ALL = {"key": b"k", "range_end": b"l"}

@@ -12,6 +12,9 @@ from tests.harness.client import Refused
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.rest import Rest, b64
 
+STAGE = 3
+NEEDS = ["servers"]
+
 LIMIT = 10 << 20
 SIZE = LIMIT - 100
 SECONDS = 120

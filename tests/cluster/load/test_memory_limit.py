@@ -22,6 +22,9 @@ from tests.harness.cluster import WRAPPER, Cluster, Member, eventually, is_kvd
 from tests.harness.transports import (DELETE, GRPC, HOST, PUT, RANGE, TXN, WATCH, Http1, Http2,
                                       Transport, frames)
 
+STAGE = 3
+NEEDS = ["servers"]
+
 AUTH = "etcdserverpb.Auth/"
 MIB = 1 << 20
 PATIENCE_SECONDS = 300

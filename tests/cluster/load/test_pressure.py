@@ -10,6 +10,9 @@ from tests.harness.cluster import Cluster, eventually
 from tests.harness.failpoints import Breakable
 from tests.harness.observe import events
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KEYS = 110
 KEY_BYTES = 1400 * 1024  # a delete writes each key once more
 SOON_SECONDS = 5  # other programs may use the disk

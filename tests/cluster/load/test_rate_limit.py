@@ -12,6 +12,9 @@ from tests.harness.api import Api
 from tests.harness.client import Refused
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LIMIT = 20  # sequential puts must exceed it, even on a slow disk
 PUTS = 400
 

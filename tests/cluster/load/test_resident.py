@@ -5,6 +5,9 @@ import unittest
 
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LEAST_KIB = 3000  # of kvd and SQLite
 
 

@@ -15,6 +15,9 @@ from tests.harness import hostile, report
 from tests.harness.client import Client, Failed
 from tests.harness.cluster import WRAPPER, Cluster, eventually, is_kvd
 
+STAGE = 3
+NEEDS = ["servers"]
+
 CONNECTIONS = 200
 SPARE = 18      # descriptors beyond those that a member has open, which depend on its threads
 FEW = 256       # files that a member may have open from the start

@@ -15,6 +15,9 @@ from tests.harness import report
 from tests.harness.cluster import WRAPPER, Cluster, Member, eventually, is_kvd
 from tests.harness.transports import HOST, PATIENCE_SECONDS, RANGE, Http1
 
+STAGE = 2
+NEEDS = ["servers"]
+
 THREADS = {"--io-threads": "2", "--io-inline=false": None}
 LINGER_SECONDS = 5
 VALUE = b"v" * 250000  # as JSON, more than a Unix socket holds

@@ -23,6 +23,9 @@ from tests.harness.api import Api, methods
 from tests.harness.client import op_put
 from tests.harness.cluster import Cluster, eventually, is_kvd
 
+STAGE = 3
+NEEDS = ["servers"]
+
 HERE = pathlib.Path(__file__).resolve().parent
 LONG = bool(os.environ.get("LONG"))
 MIB = 1 << 20

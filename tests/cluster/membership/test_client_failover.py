@@ -17,6 +17,9 @@ from tests.harness.client import etcdrpc
 from tests.harness.cluster import SERVER, Cluster, Member, eventually, reference_etcd
 from tests.harness.relay import Relay, RelayedAppCluster, RelayedManagedMember
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 30  # for a reaction that takes a few seconds on an idle machine
 ODD = "%s: the address now belongs to another cluster"
 

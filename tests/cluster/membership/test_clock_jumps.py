@@ -16,6 +16,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.leases import LeaseTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LIBRARIES = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 HOUR = 3600
 

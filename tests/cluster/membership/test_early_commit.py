@@ -10,6 +10,9 @@ from tests.harness.cluster import Cluster, Member, eventually
 from tests.harness.relay import RelayedMember
 from tests.harness.traces import SlowRelay
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ELECTION_MS = "10000"  # the leader must outlast the silence of its followers
 SECONDS = 60
 

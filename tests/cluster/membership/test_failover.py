@@ -14,6 +14,9 @@ from tests.harness.cluster import Cluster, is_kvd
 from tests.harness.pace import PACE
 from tests.harness.writers import Writers
 
+STAGE = 1
+NEEDS = ["servers"]
+
 CHANGES = int(os.environ.get("LEADERS", "10"))  # of the leader, in each way
 WRITERS = 32
 SETTLE_SECONDS = 0.2

@@ -13,6 +13,9 @@ from tests.harness import report
 from tests.harness.cluster import Cluster
 from tests.harness.ledger import Ledger
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KILLS = int(os.environ.get("KILLS", "30"))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 WRITES_BETWEEN = 20

@@ -12,6 +12,9 @@ from tests.harness import kvctl, report
 from tests.harness.cluster import Cluster, Member, environment, eventually
 from tests.harness.member_each import MemberEach
 
+STAGE = 3
+NEEDS = ["servers"]
+
 LOCK = "kvctl/member-each"
 BUSY, LOST, ARGUMENTS = 121, 122, 128
 

@@ -11,6 +11,9 @@ from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.pace import PACE
 from tests.harness.writers import Writers
 
+STAGE = 2
+NEEDS = ["servers"]
+
 WRITERS = 8
 LEAVING = 2  # writers that use the members being removed
 GAP_SECONDS = 0.2  # the longest write gap during any change

@@ -12,6 +12,9 @@ from tests.harness.client import Client, Failed
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.ledger import Ledger
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ROUNDS = 3
 NEW_LEADER_SECONDS = 15
 NOTHING_LOST_SECONDS = 5  # a command that was lost takes seven

@@ -14,6 +14,9 @@ from tests.harness.cluster import eventually
 from tests.harness.failpoints import Breakable
 from tests.harness.writers import Writers
 
+STAGE = 3
+NEEDS = ["servers"]
+
 KVCTL = os.path.join(ports.ROOT, "build", "kvctl")
 RESEED_SECONDS = 60
 SHORT_LOG = {"--snapshot-count": "20", "--snapshot-catchup-entries": "10",

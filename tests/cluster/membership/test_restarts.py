@@ -9,6 +9,9 @@ from tests.harness import client as kv, kvctl, report, timing
 from tests.harness.cluster import Cluster, is_kvd
 from tests.harness.ledger import Ledger
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STOPPED_CODES = (0,) if is_kvd() else (0, -signal.SIGTERM)  # etcd ends by the signal
 STOP_SECONDS = 5
 BATCHES = 150

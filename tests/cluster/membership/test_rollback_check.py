@@ -9,6 +9,9 @@ import unittest
 
 from tests.harness.cluster import WRITTEN_SECONDS, Cluster, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STOP_SECONDS = 10
 
 

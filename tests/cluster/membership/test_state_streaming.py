@@ -20,6 +20,9 @@ from tests.harness.cluster import Cluster, eventually
 from tests.harness.ledger import Ledger
 from tests.harness.observe import fetch
 
+STAGE = 3
+NEEDS = ["servers"]
+
 KILLS = max(4, int(os.environ.get("KILLS", "30")) // 5)
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 WATCH = "etcdserverpb.Watch/Watch"

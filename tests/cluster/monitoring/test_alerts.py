@@ -11,6 +11,9 @@ from tests.harness import alert_faults, kvctl, ports, report
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.prometheus import Prometheus
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FOLDER = os.path.join(ports.ROOT, "deploy", "prometheus")
 METRIC = re.compile(r"\b(?:kvd|etcd|grpc|process)_[a-z0-9_]+")
 LABELS = {"grpc_type", "grpc_method", "grpc_code"}

@@ -10,6 +10,9 @@ from tests.harness import ports, report
 from tests.harness.cluster import Cluster, is_kvd
 from tests.harness.rest import Rest, b64
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KEY = {"key": b64("k"), "value": b64("v")}
 
 

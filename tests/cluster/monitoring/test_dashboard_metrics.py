@@ -10,6 +10,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.rest import Rest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 MIXIN = """
     etcd_disk_backend_commit_duration_seconds_bucket etcd_disk_wal_fsync_duration_seconds_bucket
     etcd_mvcc_db_total_size_in_bytes etcd_mvcc_db_total_size_in_use_in_bytes

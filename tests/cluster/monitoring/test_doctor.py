@@ -18,6 +18,9 @@ from tests.harness import secure  # before grpc is loaded
 from tests.harness.cluster import Cluster, environment, eventually, reference_etcd
 from tests.harness.managed import BREAKABLE, ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 PROBE_SECONDS = 8
 NOTE_BACKUP = 15  # proto/api/diagnosis.proto

@@ -15,6 +15,9 @@ from tests.harness.cluster import Cluster, Member, eventually
 from tests.harness.managed import ManagedCluster
 from tests.harness.rest import Rest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 NOT_FOUND = 4
 SECOND = datetime.timedelta(seconds=1)
 Period = tuple[datetime.datetime, datetime.datetime]

@@ -9,6 +9,9 @@ from tests.harness import report
 from tests.harness.cluster import eventually
 from tests.harness.managed import ManagedCluster, ManagedMember
 
+STAGE = 2
+NEEDS = ["servers"]
+
 UNRELATED = ("two-voters", "stalls")  # small clusters on a busy machine
 
 

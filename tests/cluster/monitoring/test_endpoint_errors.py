@@ -8,6 +8,9 @@ import unittest
 from tests.harness import kvctl, volumes
 from tests.harness.cluster import Cluster, Member, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LOGIN = ("--user", "root:secret")
 
 

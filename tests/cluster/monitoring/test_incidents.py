@@ -26,6 +26,9 @@ from tests.harness.incidents import ALL, INCIDENTS, Incident, bucket_denies, upg
 from tests.harness.managed_runbook import section
 from tests.harness.offsite_ledger import OffsiteLedger
 
+STAGE = 2
+NEEDS = ["servers", "released-93147cc2"]  # the last release whose upgrade needs finalization
+
 RELEASED = os.environ.get("RELEASED")
 LAG_SECONDS = 30
 

@@ -19,6 +19,9 @@ from tests.harness.local_console import SECRET_HEADER, LocalConsole, limited_use
 from tests.harness.relay import RelayedAppCluster
 from tests.harness.rest import b64
 
+STAGE = 2
+NEEDS = ["servers", "released-93147cc2"]  # 0.6.0 does not tell the console who is calling
+
 KEY = {"key": b64("/app/mode")}
 FOREIGN = {"key": b64("/secret/b")}
 READS = {"auth/status": {}, "auth/user/get": {"name": "alice"}, "auth/role/get": {"role": "alice"},

@@ -7,6 +7,9 @@ import unittest
 
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def fill(pipe):
     """Fills the pipe completely."""

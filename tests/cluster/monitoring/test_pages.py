@@ -15,6 +15,9 @@ from tests.harness.client import Client, Failed
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.observe import fetch
 
+STAGE = 2
+NEEDS = ["servers"]
+
 METRICS = (
     "etcd_server_has_leader", "etcd_server_is_leader", "etcd_mvcc_db_total_size_in_bytes",
     "etcd_server_proposals_committed_total", "process_resident_memory_bytes",

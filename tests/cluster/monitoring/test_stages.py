@@ -5,6 +5,9 @@ from tests.harness import kvctl, report
 from tests.harness.cluster import eventually
 from tests.harness.traces import FaultyCluster, MockCollector, StageTest
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class Stages(StageTest):
     def test_each_fault_is_named(self) -> None:

@@ -21,6 +21,9 @@ from tests.harness.client import Client, Refused, op_put
 from tests.harness.cluster import Cluster, eventually
 from tests.harness.wire import message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ROOT = ("--user", "root:pw")
 TEAMS = ("a", "b")
 TRACES = ("00-%032x-00f067aa0ba902b7-01" % number for number in itertools.count(1))

@@ -16,6 +16,9 @@ from tests.harness.cluster import SERVER, Cluster, Member, eventually
 from tests.harness.secure import cert, read
 from tests.harness.traces import ALL, PARENT, MockCollector, await_trace, events, export_to, traced
 
+STAGE = 2
+NEEDS = ["servers"]
+
 DROPPED = "kvd_trace_spans_dropped_total"
 EXPORTED = "kvd_trace_spans_exported_total"
 

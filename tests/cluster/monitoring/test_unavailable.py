@@ -12,6 +12,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import WRITTEN_SECONDS, Cluster, eventually, is_kvd
 from tests.harness.observe import fetch
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVCTL = os.environ.get("KVCTL", os.path.join(ports.ROOT, "build", "kvctl"))
 QUOTA = 2000000
 LARGE = b"x" * 400000

@@ -11,6 +11,9 @@ import unittest
 from tests.harness import kvctl, report
 from tests.harness.cluster import Cluster, eventually, reference_etcd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 TTL_SECONDS = 2
 
 

@@ -13,6 +13,9 @@ from tests.harness import kvctl, report
 from tests.harness.cluster import eventually
 from tests.harness.cutover import CHOSEN, LEASE, SECONDS, CutoverCase, Gate, Step
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STANDBY_ALARM = bytes.fromhex("f9c4d19be78599bb6b")  # ALARM_MEMBER_STANDBY as a varint
 
 

@@ -12,6 +12,9 @@ from tests.harness import report
 from tests.harness.cluster import eventually, reference_etcd
 from tests.harness.cutover import CHOSEN, SECONDS, CutoverCase, Gate, Step
 
+STAGE = 3
+NEEDS = ["servers"]
+
 
 class ToKvd(CutoverCase):
     members = 3

@@ -14,6 +14,9 @@ from tests.harness import report
 from tests.harness.cluster import is_kvd
 from tests.harness.drill import Drill
 
+STAGE = 3
+NEEDS = ["servers", "released-643fac5d"]
+
 SEED = int(os.environ.get("SEED", "1"))
 DRILLS = int(os.environ.get("DRILLS", "4"))
 LANES = int(os.environ.get("LANES", "4"))

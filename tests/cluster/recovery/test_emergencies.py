@@ -14,6 +14,9 @@ from tests.harness.cluster import Cluster, environment, eventually, is_kvd
 from tests.harness.managed import ManagedCluster
 from tests.harness.secure import SecureCluster
 
+STAGE = 3
+NEEDS = ["servers"]
+
 NOBODY = 65534
 ROOT_LOGIN = ("--user", "root:secret")
 

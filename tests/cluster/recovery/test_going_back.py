@@ -21,6 +21,9 @@ from tests.harness.managed_runbook import is_archived
 from tests.harness.process import Running
 from tests.harness.supervised import Deployment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LONG_TTL = 3600
 OFTEN = {"--backup-interval": "10s", "--backup-keep": "100"}  # the first backup comes soon
 

@@ -24,6 +24,9 @@ from tests.harness.managed import (SECONDS, ManagedCluster, ManagedMember, Resul
 from tests.harness.managed_runbook import is_archived
 from tests.harness.secure import read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STAYS = (".backup-dir",)  # describes the machine's backup directory, and is not set aside
 
 

@@ -16,6 +16,9 @@ from tests.harness.process import Running
 from tests.harness.secure import read
 from tests.harness.volumes import main, may_mount
 
+STAGE = 2
+NEEDS = ["servers"]
+
 KVD = os.path.abspath(SERVER)
 MIB = 1 << 20
 

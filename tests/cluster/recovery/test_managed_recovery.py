@@ -12,6 +12,9 @@ from tests.harness.client import etcdrpc
 from tests.harness.cluster import is_kvd
 from tests.harness.managed import ManagedCluster, ManagedMember, Result, User, run
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def force(member: ManagedMember) -> Result:
     return run([member.server, "--config-file", member.config_file, "--force-new-cluster"],

@@ -15,6 +15,9 @@ from tests.harness.managed import ManagedCluster, ManagedMember, Result, User, r
 from tests.harness.process import Running
 from tests.harness.secure import KVCTL, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 READY = '"event":"ready"'
 
 

@@ -14,6 +14,9 @@ from tests.harness.client import etcdrpc
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.failpoints import Breakable
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def force(cluster, member):
     """Runs kvd with --force-new-cluster, which exits when it is done."""

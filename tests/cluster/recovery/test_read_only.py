@@ -10,6 +10,9 @@ from tests.harness.api import Api
 from tests.harness.client import Failed
 from tests.harness.cluster import Cluster, environment, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ALARM = "etcdserverpb.Maintenance/Alarm"
 READ_ONLY = "read-only after a cutover"
 

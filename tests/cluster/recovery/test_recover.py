@@ -13,6 +13,9 @@ from tests.harness.client import Failed, etcdrpc, op_put, prefix_end
 from tests.harness.cluster import environment, is_kvd
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", "1"))
 
 

@@ -16,6 +16,9 @@ from tests.harness.client import Client, Failed, etcdrpc, op_delete, op_put, pre
 from tests.harness.cluster import Cluster, Member, environment, eventually, is_kvd
 from tests.harness.managed import ManagedCluster, User
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", "1"))
 LEASE = 10
 State = dict[bytes, tuple[bytes, int]]  # key: value and lease

@@ -15,6 +15,9 @@ from tests.harness.archive import folder_of, listed, reaches, restore, schedule
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 # The options of snapshot restore that have another name in kvd init --from.
 INIT_OPTIONS = {"--to-revision": "--rev", "--to-time": "--at"}
 SOON = {"--backup-interval": "10s"}  # delays the first backup by at most a second

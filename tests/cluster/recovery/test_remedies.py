@@ -18,6 +18,9 @@ from tests.harness.cluster import Cluster, Member, eventually, is_kvd
 from tests.harness.failpoints import Breakable
 from tests.harness.managed import BREAKABLE, ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 REJOIN = {"--rejoin": None}
 FAST = {"--heartbeat-interval": "50", "--election-timeout": "500"}
 

@@ -15,6 +15,9 @@ from tests.harness.managed import SECONDS, User
 from tests.harness.managed_runbook import ManagedSite, console_commands, covers
 from tests.harness.member_each import MemberEach
 
+STAGE = 2
+NEEDS = ["servers"]
+
 # Every section of these pages that has commands needs a test.
 PAGES = ("membership.md", "backup.md", "guide/disasters.md", "authentication.md", "console.md",
          "migrating-from-etcd.md", "standby-cluster.md", "upgrading.md")

@@ -18,6 +18,9 @@ from tests.harness.managed import User
 from tests.harness.managed_runbook import KEYS, covers
 from tests.harness.runbook import copy_data, roll_back
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def count_keys(site, path):
     return int(site.kvctl("snapshot", "status", path).stdout.split(", ")[2])

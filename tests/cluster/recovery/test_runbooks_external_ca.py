@@ -12,6 +12,9 @@ from tests.harness import report, runbook
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.runbook import KEYS, copy_data, covers, roll_back
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def start_as_printed(site, machine, output):
     """Starts a member with the YAML settings that kvctl printed."""

@@ -12,6 +12,9 @@ from tests.harness.managed import SECONDS, User
 from tests.harness.managed_runbook import ManagedSite, covers
 from tests.harness.runbook import copy_data, roll_back
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def member_id(member):
     return member.client.status().header.member_id

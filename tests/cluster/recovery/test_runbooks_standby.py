@@ -13,6 +13,9 @@ from tests.harness.managed_runbook import covers
 from tests.harness.process import Running
 from tests.harness.secure import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def keys_of(member):
     return {kv.key: kv.value for kv in member.client.prefix(b"/app/").kvs}

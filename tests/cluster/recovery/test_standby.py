@@ -17,6 +17,9 @@ from tests.harness.managed import SECONDS, ManagedCluster, ManagedMember, User
 from tests.harness.process import Running
 from tests.harness.secure import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FORTH = "--from-context", "a", "--context", "b"
 BACK = "--from-context", "b", "--context", "a"
 CUTOVER = b"_kvd/mirror/cutover/"

@@ -16,6 +16,9 @@ from tests.harness.cluster import WORK, eventually, is_kvd
 from tests.harness.managed import ManagedCluster, files, tokens_in
 from tests.harness.supervised import Deployment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 120
 LOCK_MEMBER = 3  # the byte that a supervisor locks in order to run kvd
 YIELDED = "a recovery dropped this member; run kvd join"

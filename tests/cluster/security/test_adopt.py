@@ -16,6 +16,9 @@ from tests.harness.secure import SecureClient, SecureCluster, cert, read
 from tests.harness.trust_dirs import (FILE_STEPS, SECONDS, arm, ca_keys, files_with_key, openssl,
                                       path_in, presented, public_key_id, stored, with_kills)
 
+STAGE = 3
+NEEDS = ["servers"]
+
 
 def new_cluster(name: str, size: int = 3, options: Optional[dict[str, Any]] = None) -> Any:
     cluster = SecureCluster(name, size, {"--client-cert-auth": None, **(options or {})}, BREAKABLE)

@@ -14,6 +14,9 @@ from tests.harness.caller import Caller
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.wire import find, message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 PASSWORDS = {name: "canary-password-of-" + name for name in ("root", "alice", "carol")}
 VALUE = b"canary-value"
 EMPTY, INVALID, DENIED = "user name is empty", "invalid auth token", "permission denied"

@@ -12,6 +12,9 @@ from tests.harness.cluster import READY_SECONDS, eventually
 from tests.harness.managed import ManagedCluster, User
 from tests.harness.secure import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class Output:
     """A kvctl command in the background."""

@@ -16,6 +16,9 @@ from tests.harness.managed import ManagedCluster
 from tests.harness.secure import grpc, read
 from tests.harness.trust_dirs import SECONDS, openssl, path_in, presented, stored
 
+STAGE = 3
+NEEDS = ["servers"]
+
 LIBRARIES = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 YEAR = 365 * 86400
 LIFETIME = 300  # ten of them are less than the hour by which certificates are backdated

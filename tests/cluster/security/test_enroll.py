@@ -19,6 +19,9 @@ from tests.harness.cluster import eventually
 from tests.harness.enrolling import SECONDS, Key, enroll, openssl
 from tests.harness.managed import BREAKABLE, ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 PROBE = b"0123456789abcdef"
 USERS, PRESENTS = 2, 2  # Authority.Phase and ListedKey.Progress
 TRANSIENT = ("too many enrollment requests", "does not have the cluster's keys yet",

@@ -17,6 +17,9 @@ from tests.harness import kvctl, provider, report
 from tests.harness.cluster import SERVER, Cluster, environment, eventually, is_kvd
 from tests.harness.local_console import LocalConsole
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SSO = "https://sso.example.com/realms/prod"
 KUBERNETES = "https://kubernetes.default.svc.cluster.local"
 FILE = """\ufeff# as people save it\r

@@ -17,6 +17,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import SERVER, Cluster, environment, eventually, is_kvd
 from tests.harness.rest import Rest, b64
 
+STAGE = 2
+NEEDS = ["servers"]
+
 GAP_SECONDS = 2  # between two runs of a keys_command
 
 

@@ -22,6 +22,9 @@ from tests.harness.cluster import eventually
 from tests.harness.managed import ManagedCluster, ManagedMember
 from tests.harness.secure import grpc, read
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 60
 UNLISTED = "key is revoked or not listed"
 ENROLL = "kvd.v1.Trust/Enroll"

@@ -14,6 +14,9 @@ from tests.harness.cluster import eventually
 from tests.harness.managed import ManagedCluster, ManagedMember, Result, run
 from tests.harness.secure import SecureMember, cert, read, shifted
 
+STAGE = 3
+NEEDS = ["servers"]
+
 # Allows membership changes while a member is down or has just connected.
 ANY_TIME = {"--strict-reconfig-check=false": None}
 SHORT_LOG = {**ANY_TIME, "--snapshot-count": "20", "--snapshot-catchup-entries": "10",

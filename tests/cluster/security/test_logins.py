@@ -15,6 +15,9 @@ from tests.harness.api import Api
 from tests.harness.client import Refused
 from tests.harness.cluster import Cluster, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FLEET = 300           # concurrent logins of clients that share a user
 CONNECTIONS = 10
 GUESSES = 200         # concurrent logins, each with a different password

@@ -11,6 +11,9 @@ from tests.harness.caller import Caller
 from tests.harness.cluster import WORK, Cluster, eventually, is_kvd
 from tests.harness.wire import find, message
 
+STAGE = 1
+NEEDS = ["servers"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 KEY, PREFIX, END = b"/a/k", b"/a/", b"/a0"
 CALLERS = ("no", "bad", "old", "chg", "nil", "rk", "wk", "rp", "wp", "rr", "root")

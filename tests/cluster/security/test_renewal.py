@@ -14,6 +14,9 @@ from tests.harness.secure import read
 from tests.harness.trust_dirs import (FILE_STEPS, SECONDS, arm, openssl, path_in, presented,
                                       public_key_id, stored)
 
+STAGE = 2
+NEEDS = ["servers"]
+
 FAILING = "kvd_certificate_renewal_failing"
 EXPIRY = "kvd_tls_certificate_expiry_seconds"
 

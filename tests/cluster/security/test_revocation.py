@@ -16,6 +16,9 @@ from tests.harness.api import Api
 from tests.harness.client import Failed, Refused
 from tests.harness.cluster import Cluster, environment, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 AUTH = "etcdserverpb.Auth/"
 TTL_SECONDS = 1
 LIMIT_SECONDS = 30  # seconds: the machine may be busy

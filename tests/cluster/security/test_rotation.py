@@ -17,6 +17,9 @@ from tests.harness.managed import BREAKABLE, ManagedCluster
 from tests.harness.trust_dirs import (FILE_STEPS, SECONDS, arm, ca_keys, files_with_key,
                                       member_context, presented, stored, trusted_cas, with_kills)
 
+STAGE = 2
+NEEDS = ["servers"]
+
 START = ("cert", "rotate-ca")
 FINISH = ("cert", "rotate-ca", "--finish")
 

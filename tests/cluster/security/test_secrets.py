@@ -22,6 +22,9 @@ from tests.harness.cluster import SERVER, WORK, Cluster, environment, eventually
 from tests.harness.secure import KVCTL, SecureCluster, read
 from tests.harness.wire import find, message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 QUICK = {"--bcrypt-cost": "4", "--log-level": "debug"}
 HASH = "$2b$04$abcdefghijklmnopqrstuuSecretHashSecretHashSecretHashO"
 FOUND = b"found-because-it-is-no-secret"

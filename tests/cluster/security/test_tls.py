@@ -18,6 +18,9 @@ from tests.harness.cluster import eventually
 from tests.harness.ledger import Ledger
 from tests.harness.secure import SecureClient, SecureCluster
 
+STAGE = 1
+NEEDS = ["servers"]
+
 WRITES = 20
 RECOVERY_SECONDS = 20
 FILES = 4  # whose expiry a member shows: certificate and authorities, on both sides

@@ -15,6 +15,9 @@ from tests.harness.cluster import SERVER, Cluster, Member, environment, eventual
 from tests.harness.kvctl import KVCTL
 from tests.harness.secure import SecureCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 YEAR_SECONDS = 365 * 86400
 NOT_ALLOWED = "allowed-cn or allowed-hostname"
 RANGE = (b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"

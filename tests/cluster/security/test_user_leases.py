@@ -15,6 +15,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import eventually
 from tests.harness.managed import ManagedCluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LONG_TTL = 3600
 SECONDS = 60
 

@@ -10,6 +10,9 @@ from tests.harness import names, report
 from tests.harness.cluster import WRAPPER, Cluster, environment, eventually
 from tests.harness.secure import KVCTL, SecureCluster, SecureMember, cert
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 class KvctlWatch:
     """kvctl watch of a key, started with one endpoint."""

@@ -13,6 +13,9 @@ from tests.harness.managed import User
 from tests.harness.secure import KVCTL
 from tests.harness.supervised import COMMAND_SECONDS, Deployment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 STARTED = '"container-init"'
 
 

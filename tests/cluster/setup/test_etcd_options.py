@@ -11,6 +11,9 @@ import unittest
 from tests.harness import report
 from tests.harness.cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 SAMPLE = os.path.join(HERE, "etcd.conf.yml")
 # Options that restrict access or configure TLS, except those for connections that kvd never makes.

@@ -12,6 +12,9 @@ import unittest
 from tests.harness import kvctl, provider, report, secure
 from tests.harness.cluster import Cluster, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 CA_CONFIG = """[ca]
 default_ca = own
 [own]

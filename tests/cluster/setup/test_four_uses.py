@@ -15,6 +15,9 @@ from tests.harness.managed_runbook import is_archived
 from tests.harness.process import Running
 from tests.harness.secure import KVCTL
 
+STAGE = 1
+NEEDS = ["servers"]
+
 LOCK = "/app/lock"
 LOCK_IS_HELD = 121
 STALL = r"^Warning: m\d('s disk stalled| was overloaded| or its host was paused) "

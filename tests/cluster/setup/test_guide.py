@@ -23,6 +23,9 @@ from tests.harness.process import Running
 from tests.operator.machines import (  # after support, which sets the import path
     BACKUPS, CONFIG, HOME, Site)
 
+STAGE = 2
+NEEDS = ["servers"]
+
 GUIDE = pathlib.Path(ROOT, "docs/guide")
 EXAMPLE_TIME = '"2026-12-18 14:05"'
 PROMPTS = ("m1", "m2", "m3", "m4", "app", "admin", "prometheus")

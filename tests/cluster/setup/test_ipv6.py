@@ -15,6 +15,9 @@ from typing import Any, Set
 from tests.harness import names, report
 from tests.harness.cluster import SERVER, WORK, Cluster, Member, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 IPV4, IPV6 = "192.0.2.1", "2001:db8::1"
 HOSTS = {"4": "127.0.0.1", "loopback": "::1", "6": IPV6}
 ONLY_IPV4, LOOPBACK, BOTH = {"4"}, {"4", "loopback"}, {"4", "loopback", "6"}

@@ -15,6 +15,9 @@ from tests.harness.client import Client
 from tests.harness.cluster import SERVER, Cluster, Member, environment, eventually
 from tests.harness.kvctl import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def run(*command):
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False,

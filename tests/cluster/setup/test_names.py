@@ -9,6 +9,9 @@ import unittest
 from tests.harness import kvctl, names, report, timing
 from tests.harness.cluster import Cluster, Member, environment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SOON = 5  # seconds
 # A member that waited for an unanswered lookup would then miss every deadline of the test.
 PATIENT_RESOLVER = {"RES_OPTIONS": "timeout:30 attempts:5"}

@@ -10,6 +10,9 @@ from tests.harness.archive import schedule
 from tests.harness.cluster import SERVER, Cluster, eventually, is_kvd, reference_etcd
 from tests.harness.observe import tree
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def read(path):
     with open(path, encoding="utf-8") as file:

@@ -15,6 +15,9 @@ from tests.harness import api, ports, report, secure
 from tests.harness.cluster import ROOT, WRAPPER, Cluster, eventually
 from tests.harness.rest import b64
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 60
 # The default timeouts of 60 seconds are shortened, to show that the page overrides all of them.
 SHORT_TIMEOUT = 1

@@ -12,6 +12,9 @@ from tests.harness import kvctl, report
 from tests.harness.cluster import SERVER, WORK, Cluster, Member, environment, eventually, is_kvd
 from tests.harness.observe import tree
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LIMIT_SECONDS = 15
 NOBODY = "65534"
 

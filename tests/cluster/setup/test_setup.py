@@ -25,6 +25,9 @@ from tests.harness.managed import (BREAKABLE, RENAMES, SECONDS, ManagedCluster, 
                                    Result, User, files, killed, run, tokens_in, traced)
 from tests.harness.process import Running
 
+STAGE = 2
+NEEDS = ["servers"]
+
 
 def names(members: ManagedCluster) -> list[str]:
     """By peer URL, because a member is listed without a name until it starts."""

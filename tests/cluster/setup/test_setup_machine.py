@@ -22,6 +22,9 @@ from tests.harness.cluster import ROOT, SERVER, environment, eventually, is_kvd
 from tests.harness.managed import ManagedCluster, ManagedMember, Result, User, files, run, tokens_in
 from tests.harness.secure import KVCTL
 
+STAGE = 2
+NEEDS = ["servers"]
+
 NONLOCAL_BIND = "/proc/sys/net/ipv4/ip_nonlocal_bind"
 
 # The unit's user is nobody, and its state is in files beside this script.

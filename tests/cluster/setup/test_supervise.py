@@ -23,6 +23,9 @@ from tests.harness.managed import User, run
 from tests.harness.secure import KVCTL
 from tests.harness.supervised import COMMAND_SECONDS, Deployment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 120
 
 

@@ -9,6 +9,9 @@ from tests.harness import report
 from tests.harness.cluster import WORK, eventually, is_kvd
 from tests.harness.supervised import Deployment
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 120
 
 

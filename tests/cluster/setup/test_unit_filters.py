@@ -21,6 +21,9 @@ import unittest
 from tests.harness import ports, provider, report
 from tests.harness.cluster import ROOT, SERVER, WRAPPER, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SECONDS = 120
 
 with open(os.path.join(ROOT, "deploy/system/kvd.service.in"), encoding="utf-8") as unit_file:

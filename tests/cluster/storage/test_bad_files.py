@@ -16,6 +16,9 @@ from tests.harness import report
 from tests.harness.client import Failed
 from tests.harness.cluster import SERVER, Cluster, eventually, is_kvd
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", random.randrange(1 << 31)))
 PAIRS = 100
 END_SECONDS = 20

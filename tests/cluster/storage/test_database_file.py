@@ -11,6 +11,9 @@ import unittest
 from tests.harness import kvctl, report
 from tests.harness.cluster import WRAPPER, Cluster, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 # The Raft log is truncated early, so it cannot rebuild a damaged database.
 SHORT_LOG = {"--snapshot-count": "20", "--snapshot-catchup-entries": "10",
              "--log-hold-entries": "10"}

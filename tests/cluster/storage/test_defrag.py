@@ -14,6 +14,9 @@ from tests.harness.cluster import Cluster, Member, eventually, is_kvd
 from tests.harness.observe import events
 from tests.harness.writers import Writers
 
+STAGE = 3
+NEEDS = ["servers"]
+
 MIB = 1 << 20
 VALUE = b"v" * 1000
 KEEPS_HISTORY = {"--auto-compaction-retention": "0"}

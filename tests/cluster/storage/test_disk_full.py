@@ -18,6 +18,9 @@ from tests.harness.secure import SecureCluster
 from tests.harness.volumes import Disk, main, may_mount
 from tests.harness.wire import message
 
+STAGE = 2
+NEEDS = ["servers"]
+
 VALUE = os.urandom(2000)
 
 

@@ -15,6 +15,9 @@ from tests.harness.client import Failed
 from tests.harness.cluster import ROOT, eventually
 from tests.harness.failpoints import BREAKABLE, Breakable
 
+STAGE = 2
+NEEDS = ["servers"]
+
 ORDINARY = os.path.join(ROOT, "build", "kvd")
 STALL_MS = 10000
 GOES_ON_SECONDS = 2.0  # one election timeout, on a busy machine

@@ -11,6 +11,9 @@ from tests.harness.client import Failed, op_put
 from tests.harness.cluster import Cluster, eventually, is_kvd
 from tests.harness.observe import events
 
+STAGE = 3
+NEEDS = ["servers"]
+
 QUOTA = 16 << 20
 OPTIONS = {"--quota-backend-bytes": str(QUOTA)}
 VALUE = b"v" * 10000

@@ -10,6 +10,9 @@ from tests.harness.api import Api
 from tests.harness.client import Failed
 from tests.harness.cluster import WRITTEN_SECONDS, Cluster, eventually
 
+STAGE = 2
+NEEDS = ["servers"]
+
 LARGE = b"x" * 500000
 
 # Rejects writes that extend a file whose name ends with the text in the file LIMIT.

@@ -10,6 +10,9 @@ from tests.harness.cluster import Cluster, is_kvd
 from tests.harness.store_life import FAULTS, MIB, OPTIONS, Life
 from tests.harness.volumes import main, may_mount
 
+STAGE = 3
+NEEDS = ["servers"]
+
 SEED = int(os.environ.get("SEED", "1"))
 LIVES = int(os.environ.get("LIVES", "1"))
 

@@ -13,6 +13,9 @@ from tests.harness import report
 from tests.harness.api import Api
 from tests.harness.cluster import SERVER, Cluster
 
+STAGE = 2
+NEEDS = ["servers"]
+
 SOUND, DAMAGED, IMPOSSIBLE = 0, 1, 2
 ENTRIES = 400
 VALUE = b"value-" * 40

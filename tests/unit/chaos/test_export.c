@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/chaos/export.h"
 
 #include <criterion/criterion.h>

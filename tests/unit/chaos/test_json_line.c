@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/chaos/json_line.h"
 
 #include <criterion/criterion.h>

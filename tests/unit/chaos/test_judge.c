@@ -1,5 +1,6 @@
 /* A history that was recorded from three members which were all killed once and lost
  * their majority once, and the same with one wrong answer each. */
+/* STAGE = 3 */
 #include "tests/chaos/judge.h"
 
 #include <criterion/criterion.h>

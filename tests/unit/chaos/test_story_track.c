@@ -1,4 +1,5 @@
 /* Which delay of a lease's expiry the latency of the recorded writes explains. */
+/* STAGE = 3 */
 #include <criterion/criterion.h>
 #include <string.h>
 

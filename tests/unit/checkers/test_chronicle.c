@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/checkers/chronicle.h"
 
 #include <criterion/criterion.h>

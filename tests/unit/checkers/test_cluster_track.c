@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/checkers/cluster_track.h"
 
 #include <criterion/criterion.h>

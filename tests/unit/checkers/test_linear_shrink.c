@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/checkers/linear_shrink.h"
 
 #include <criterion/criterion.h>

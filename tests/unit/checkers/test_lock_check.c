@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/checkers/lock_check.h"
 
 #include <criterion/criterion.h>

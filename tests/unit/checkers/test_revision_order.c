@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/checkers/revision_order.h"
 
 #include <criterion/criterion.h>

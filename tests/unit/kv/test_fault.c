@@ -1,5 +1,6 @@
 /* The n-th call to the disk fails, for every n: opening says so, or the store stops with
  * a message; and with the disk well again everything that was stored is there. */
+/* STAGE = 2 */
 #include <sqlite3.h>
 
 #include "tests/unit/kv/fixture.h"

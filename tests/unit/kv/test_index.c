@@ -1,4 +1,5 @@
 /* The index against a plain sorted array: random keys, versions, removals, counts. */
+/* STAGE = 2 */
 #include "kv/index.h"
 
 #include <criterion/criterion.h>

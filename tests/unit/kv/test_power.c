@@ -1,6 +1,7 @@
 /* Power cuts on a simulated disk that loses what was not synced: the store opens again,
  * its applied index fits its rows, and nothing is lost that kv_make_durable had covered.
  */
+/* STAGE = 2 */
 #include <sqlite3.h>
 
 #include "base/log.h"

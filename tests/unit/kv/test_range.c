@@ -1,4 +1,5 @@
 /* Ranges: options, order, filters, old revisions, pages. */
+/* STAGE = 2 */
 #include "kv/listing.h"
 #include "tests/unit/kv/fixture.h"
 

@@ -4,6 +4,7 @@
  *
  * All bytes of SQLite's header; of the others only some, evenly spaced, others for each
  * seed; FLIPS=n: n times as many. */
+/* STAGE = 2 */
 #include <sqlite3.h>
 #include <xxhash.h>
 

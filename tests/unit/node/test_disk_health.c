@@ -1,3 +1,4 @@
+/* STAGE = 2 */
 #include "node/disk_health.h"
 
 #include <errno.h>

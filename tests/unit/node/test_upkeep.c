@@ -1,4 +1,5 @@
 /* The Raft log and compaction on a member with little space. */
+/* STAGE = 2 */
 #include "node/upkeep.h"
 
 #include "tests/unit/node/leases.h"

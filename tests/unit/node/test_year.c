@@ -1,6 +1,7 @@
 /* A year of puts with default settings and no manual compaction never exhausts the quota,
  * although it writes many times as much. Time is simulated, with one event-loop iteration
  * every 40 seconds. */
+/* STAGE = 2 */
 #include <inttypes.h>
 
 #include "base/minmax.h"

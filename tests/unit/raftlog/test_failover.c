@@ -1,4 +1,5 @@
 /* The process of a leader dies, or is only believed to have died. */
+/* STAGE = 2 */
 #include "tests/unit/raftlog/log_rig.h"
 
 static struct log_rig rig;

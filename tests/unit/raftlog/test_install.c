@@ -1,4 +1,5 @@
 /* A member gets from another one the state that its log no longer leads to. */
+/* STAGE = 2 */
 #include "raftlog/install.h"
 
 #include "raftlog/core.h"

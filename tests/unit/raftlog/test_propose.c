@@ -1,4 +1,5 @@
 /* Proposals: who takes them, how much, and which time they carry. */
+/* STAGE = 2 */
 #include "tests/unit/raftlog/log_rig.h"
 
 static struct log_rig rig;

@@ -1,4 +1,5 @@
 /* What is sent to whom, and when. */
+/* STAGE = 2 */
 #include "tests/unit/raftlog/log_rig.h"
 
 static struct log_rig rig;

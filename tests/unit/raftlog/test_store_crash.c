@@ -1,6 +1,7 @@
 /* The durable log under power cuts and failing calls: whatever was reported stored is
  * there afterwards, nothing that was cut off comes back behind newer entries, the vote
  * never goes back, and an unfinished write is never taken for damage. */
+/* STAGE = 2 */
 #include "raftlog/disk/store.h"
 
 #include <errno.h>

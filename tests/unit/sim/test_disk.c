@@ -1,4 +1,5 @@
 /* The simulated disk: what survives a crash and what need not. */
+/* STAGE = 3 */
 #include "tests/sim/world/sim_disk.h"
 
 #include <errno.h>

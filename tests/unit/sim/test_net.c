@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "tests/sim/world/sim_net.h"
 
 #include <criterion/criterion.h>

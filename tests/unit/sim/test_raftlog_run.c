@@ -1,6 +1,7 @@
 /* The simulation of consensus itself: equal seeds are equal runs, and planted bugs are
  * found.
  */
+/* STAGE = 3 */
 #include "tests/sim/raftlog/raftlog_campaign.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,5 @@
 /* SQLite on a simulated disk. */
+/* STAGE = 3 */
 #include "tests/sim/world/sim_vfs.h"
 
 #include <errno.h>

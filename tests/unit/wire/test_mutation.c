@@ -1,5 +1,6 @@
 /* Sessions whose bytes are damaged on the way: whatever arrives, nothing may crash, leak,
  * grow without bound or end a call twice. */
+/* STAGE = 2 */
 #include "tests/unit/wire/pair.h"
 
 #include <time.h>

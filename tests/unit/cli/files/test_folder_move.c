@@ -1,5 +1,6 @@
 /* Commits and rollbacks on simulated file systems, with a kill or an error at each call
  * that changes something. The functions below replace those of the C library. */
+/* STAGE = 2 */
 #include <criterion/criterion.h>
 #include <dirent.h>
 #include <errno.h>

@@ -10,6 +10,7 @@
  *
  * FROM=N and SEEDS=N set the first and last random run, and STRIDE=1 fails each single
  * operation of the fixed run. SEED=N repeats one run and prints its log. */
+/* STAGE = 2 */
 #include <criterion/criterion.h>
 
 #include "tests/unit/cli/reload/model_restarts.h"

@@ -3,6 +3,7 @@
  * a sequence of releases, key changes, crashes, reboots and outages. The world checks
  * each action against what it knows, not against the machine's own state. SEED=N runs one
  * sequence and prints its steps. */
+/* STAGE = 2 */
 #include <criterion/criterion.h>
 #include <inttypes.h>
 #include <signal.h>

@@ -1,5 +1,6 @@
 /* What users may do while auth is on: which command needs what, and that a refused one
  * has written nothing. For locks see test_auth_lock.c. */
+/* STAGE = 2 */
 #include "kv/auth/auth_check.h"
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"

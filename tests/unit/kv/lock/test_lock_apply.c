@@ -1,4 +1,5 @@
 /* Commands of kvd's own lock service. */
+/* STAGE = 2 */
 #include "kv/lock/lock_apply.h"
 
 #include "api/cluster_version.h"

@@ -1,6 +1,7 @@
 /* Rewrites on a simulated disk, beside random writes and compaction. At each switch both
  * databases must hold the same rows; after each power cut or error the live one must
  * open with everything that was durable. */
+/* STAGE = 3 */
 #include "kv/rewrite.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* Errors, limits and recoveries of the trust state; test_trust_model.c has the rest. */
+/* STAGE = 2 */
 #include "tests/unit/kv/leases.h"
 #include "tests/unit/kv/trust/trusts.h"
 

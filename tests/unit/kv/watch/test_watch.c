@@ -1,4 +1,5 @@
 /* Watches against a plain list of all events. */
+/* STAGE = 2 */
 #include "tests/unit/kv/watching.h"
 
 #define N_SPIES 40

@@ -1,4 +1,5 @@
 /* Catching up: its two ways of finding rows agree, and its cost follows the events. */
+/* STAGE = 2 */
 #include "base/limits.h"
 #include "tests/unit/kv/watching.h"
 

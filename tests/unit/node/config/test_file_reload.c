@@ -1,5 +1,6 @@
 /* When a reloaded file is loaded and its failure logged, and what each parser makes of a
  * file that is cut at any length. Members: tests/cluster/setup/test_file_reload.py. */
+/* STAGE = 3 */
 #include "node/config/file_reload.h"
 
 #include "node/auth/issuers.h"

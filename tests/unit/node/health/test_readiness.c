@@ -1,4 +1,5 @@
 /* Which clients a member admits while it is catching up or has no quorum. */
+/* STAGE = 2 */
 #include "node/health/readiness.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* STAGE = 2 */
 #include "base/log.h"
 #include "tests/unit/node/conn_rig.h"
 

@@ -1,4 +1,5 @@
 /* Automatic compaction: how far, by which member, and for which clusters. */
+/* STAGE = 2 */
 #include "api/cluster_version.h"
 #include "tests/unit/node/members.h"
 

@@ -1,4 +1,5 @@
 /* Members that join a running cluster, rejoin without their data, or are rejected. */
+/* STAGE = 2 */
 #include "node/membership/admission.h"
 
 #include "tests/unit/node/members.h"

@@ -1,3 +1,4 @@
+/* STAGE = 2 */
 #include <criterion/criterion.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>

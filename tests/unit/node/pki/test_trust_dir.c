@@ -1,3 +1,4 @@
+/* STAGE = 3 */
 #include "node/pki/trust_dir.h"
 
 #include <criterion/criterion.h>

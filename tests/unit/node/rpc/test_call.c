@@ -1,3 +1,4 @@
+/* STAGE = 2 */
 #include "health.pb-c.h"
 #include "kv/kv_private.h"
 #include "node/rpc/large_reply.h"

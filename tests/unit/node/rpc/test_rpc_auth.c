@@ -1,4 +1,5 @@
 /* Users and tokens with whole members: what a client sees of them. */
+/* STAGE = 2 */
 #include <openssl/pem.h>
 #include <sys/wait.h>
 #include <unistd.h>

@@ -1,5 +1,6 @@
 /* Streams and lists whose clients stop reading. They give up the memory that only makes
  * them faster, delay no other read, and continue where they were. */
+/* STAGE = 3 */
 #include "kv/kv_private.h"
 #include "tests/unit/node/members.h"
 

@@ -1,4 +1,5 @@
 /* Each kind of CRL is applied in full or rejected, for clients and for peers. */
+/* STAGE = 2 */
 #include "node/tls/tls_crl.h"
 
 #include "base/mem.h"

@@ -1,4 +1,5 @@
 /* Streams with TLS, against clients that use OpenSSL on blocking sockets. */
+/* STAGE = 2 */
 #include "node/tls/tls_stream.h"
 
 #include <signal.h>

@@ -1,4 +1,5 @@
 /* The Watch service of whole members. */
+/* STAGE = 2 */
 #include "tests/unit/node/watches.h"
 
 static void one(void)
