@@ -531,12 +531,19 @@ check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
 
 # ---- housekeeping ----------------------------------------------------------------------
 
-.PHONY: deps clean fmt reference help
+.PHONY: deps clean fmt reference help compile_commands.json
 deps: ## install missing Debian packages
 	@deploy/deps build tour test
 
 clean: ## remove build outputs; keep the local clusters and their data
 	@[ ! -d $(B) ] || find $(B) -mindepth 1 -maxdepth 1 ! -name 'cluster*' -exec rm -rf {} +
+
+# The product with the flags of its release, and the tests with those of the sanitizer build.
+EDITED = $(B)/rel/kvd $(B)/rel/kvctl $(B)/rel/deploy/portable.o $(B)/rel/bench/load $(CHAOS_BIN) \
+         $(B)/san/sim $(UNIT_BIN) $(CANARY_BIN) $(MUTATE_BIN)
+compile_commands.json: $(GEN_H) ## write the compilation database for clangd and other editors
+	@$(MAKE) --dry-run --always-make --jobs=1 $(EDITED) >$(B)/commands 2>$(B)/commands.log
+	@tests/tools/compile-commands <$(B)/commands >$@
 
 fmt: ## format the C sources
 	clang-format -i $$(git ls-files '*.c' '*.h')
@@ -547,4 +554,4 @@ reference: $(B)/kvctl ## regenerate the reference pages for options, metrics and
 	cp $(B)/kvctl.md docs/kvctl.md
 
 help: ## list these targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 13
+	@grep -hE '^[a-z0-9_.-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 13

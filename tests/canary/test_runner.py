@@ -2,6 +2,7 @@
 """The runner and pytest find every test, build only what it needs, and report its failure."""
 
 import collections
+import json
 import pathlib
 import shutil
 import subprocess
@@ -125,6 +126,22 @@ class Pytest(unittest.TestCase):
         output = self.run_sample("    PREPARED = True\n    report.main()\n")
         for outcome in ("test_crash FAILED", "test_prepared PASSED", "test_skip SKIPPED"):
             self.assertIn(outcome, output)
+
+
+class Editors(unittest.TestCase):
+    def test_the_compilation_database_has_a_working_command_for_each_source(self):
+        tree = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name in ("Makefile", "deploy", "tests", "cli", "kv", "node", "proto", "raftlog"):
+            (tree / name).symlink_to(suites.path(name))
+        subprocess.run(["make", "-s", "compile_commands.json"], cwd=tree, check=True)
+        commands = {entry["file"]: entry["arguments"]
+                    for entry in json.loads((tree / "compile_commands.json").read_text())}
+        for pattern in ("kv/**/*.c", "node/**/*.c", "cli/*/*.c", "tests/unit/**/test_*.c"):
+            files = suites.sources(pattern)
+            self.assertEqual(set(files) - set(commands), set())
+            words = commands[files[0]]
+            subprocess.run([*words[:words.index("-MMD")], "-fsyntax-only", files[0]], cwd=tree,
+                           check=True)
 
 
 if __name__ == "__main__":
