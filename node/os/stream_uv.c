@@ -501,7 +501,8 @@ static bool may_keep_sending(struct stream *s, uint64_t now_ms)
     struct net_uv *first = s->net->first;
     size_t unsent = count_unsent(s);
     size_t backlog = stream_uv_backlog(s);
-    size_t total = first->sending_bytes += backlog - s->charged;
+    size_t change = backlog - s->charged;
+    size_t total = atomic_fetch_add(&first->sending_bytes, change) + change;
 
     s->charged = backlog;
     if (unsent != s->unsent) {
