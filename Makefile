@@ -448,7 +448,7 @@ export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_r
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
 .PHONY: check unit servers tests layers style sim sim-coverage chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
-.PHONY: headers canaries soak bench check-long check-bare mutate
+.PHONY: coverage headers canaries soak bench check-long check-bare mutate
 check: ## build and run the first test stage
 	@tests/run
 
@@ -476,6 +476,10 @@ style: $(GEN_H) ## run the style checks and linters
 
 sim: $(B)/fail/sim ## run simulations; fail on a missed rare path [SEEDS=100000]
 	$(B)/fail/sim all --seeds $(SEEDS)
+
+coverage: ## measure the line coverage of the first two stages [SUITES="unit/kv cli/load"]
+	@deploy/deps build test coverage
+	@tests/tools/coverage $(SUITES)
 
 sim-coverage: $(B)/cov/sim ## measure the simulator's coverage of the consensus code
 	@tests/sim/coverage
