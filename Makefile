@@ -61,8 +61,8 @@ CSTD    := -std=c11
 # Test programs are many, and Criterion starts a process for each test.
 LINK_FAST := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1) -no-pie \
              -Wl,--as-needed,-z,lazy,--build-id=none
-# Those of tests/unit/no_certificates.c come before the library's.
-LINK_TEST := $(LINK_FAST) -Wl,--export-dynamic-symbol='mbedtls_x509_*' -lcriterion
+# Those of tests/unit/no_libgit2.c come before the library's.
+LINK_TEST := $(LINK_FAST) -Wl,--export-dynamic-symbol='git_libgit2_*' -lcriterion
 LINKING := -pie -Wl,-z,relro,-z,now $(if $(LLHTTP),-L$(B)/llhttp)
 # RAFT=-l:libraft.a has it within the programs, for systems that lack it.
 RAFT    ?= -lraft
@@ -271,6 +271,8 @@ $(eval $(call flavour,tsan,$(TSAN)))
 # The model of kvctl reload replaces each function for which it defines a wrapper.
 $(foreach f,rel san fail,$(B)/$(f)/tests/unit/cli/reload/test_model): LINK_FIRST = $(LINK_TEST) \
     $(shell nm $@.o | sed -n 's/.* T __wrap_/-Wl,--wrap=/p')
+# kvctl's code is a third of the sanitizer build, and its unit tests compute little.
+$(B)/san/cli/%.o: HASTE = -Og -Wno-format-truncation
 $(B)/tsan/race: $(B)/tsan/tests/tsan/race.o
 	$(link)
 $(B)/fuzz/%: override CC := $(FUZZ_CC)
