@@ -119,6 +119,9 @@ int pages_next(struct pages *pages, const Etcdserverpb__RangeResponse **page,
     }
     if (pages->seen == 0) {
         pages->count = res->count;
+        pages->revision = res->header != NULL ? res->header->revision : 0;
+    } else if (res->header != NULL) {
+        res->header->revision = pages->revision;
     }
     res->count = pages->count;
     pages->seen += (int64_t)res->n_kvs;

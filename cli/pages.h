@@ -17,6 +17,7 @@ struct pages {
     int64_t left;                       /* keys still wanted; -1: all */
     int64_t seen;                       /* keys of the pages so far */
     int64_t count;                      /* of the first page: keys in the range */
+    int64_t revision;                   /* in the header of the first page */
     int64_t page_keys;
     size_t page_bytes; /* near which pages are; may be set after the opening */
     bool paged;

@@ -202,12 +202,12 @@ class Table(Case):
 
 
 class Corners(Case):
-    def run_with_lock_at(self, request, lock, command):
+    def run_with_lock_at(self, request, lock, command, under=""):
         """Takes the lock before that request. Returns whether the command sent so many."""
         count = itertools.count()
 
         def on_request(data):
-            if self.key("") in data and next(count) == request:
+            if self.key(under) in data and next(count) == request:
                 self.store({lock: ("", LEASE)})
 
         self.relay.on_request = on_request
@@ -238,6 +238,18 @@ class Corners(Case):
         self.must("for name in b c d e; do kvctl import conf --prefix $P/$name --release; done")
         self.relay.on_request = lambda _: self.store({"c/" + HOLDER: ("", LEASE)})
         self.assertIn("1 created", self.must("kvctl --context relay import conf --prefix $P"))
+
+    @manual("the relay reads the requests")
+    def test_a_lock_that_is_taken_between_pages_survives_a_release_delete(self):
+        self.must("releases")
+        for batch in range(33):
+            self.store({f"releases/v1/z/{batch}/{i}": ("", 0) for i in range(128)})
+        lock = "releases/v1/" + HOLDER
+        request = 0
+        while self.run_with_lock_at(request, lock, "release delete $P v1", "releases/v1/z/"):
+            self.store({}, lock)
+            request += 1
+        self.assertGreater(request, 0)
 
     def test_more_locks_than_a_transaction_has_operations(self):
         self.store(SETTINGS)
