@@ -220,13 +220,21 @@ static void drop_leases(struct load_pairs *pairs)
 static int find_lock_leases(struct session *session, struct load_pairs *pairs,
                             struct err *err)
 {
+    struct lock_lookup lookup = {.client = session_client(session)};
+    struct lock_skips look_alikes = {0};
     int rc = 0;
 
+    for (size_t i = 0; i < pairs->n; i++) {
+        lock_lookup_add(&lookup, pairs->items[i].key);
+    }
     for (size_t i = 0; rc == 0 && i < pairs->n; i++) {
         struct load_pair *pair = &pairs->items[i];
 
-        rc = lock_lookup_exported(session, pair->key, pair->value, &pair->lease, err);
+        rc = lock_lookup_exported(&lookup, pair->key, pair->value, &pair->lease,
+                                  &look_alikes, err);
     }
+    lock_lookup_warn(&look_alikes);
+    lock_lookup_close(&lookup);
     return rc;
 }
 

@@ -111,6 +111,8 @@ int load_warn_leftovers(struct session *session, const struct load_command *opti
     pages_open_keys(&pages, session_client(session), directory, 0, &session->arena);
     while (rc == 0 && seen < pairs->n + LEFTOVERS_MAX &&
            (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        struct lock_lookup lookup = {.client = session_client(session)};
+
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
             struct slice key = api_slice(page->kvs[i]->key);
             enum lock_state state;
@@ -118,11 +120,12 @@ int load_warn_leftovers(struct session *session, const struct load_command *opti
             if (page->kvs[i]->lease != 0 || has_key(pairs, key)) {
                 continue;
             }
-            rc = lock_lookup_listed(session_client(session), page, i, &state, err);
+            rc = lock_lookup_listed(&lookup, page, i, &state, err);
             if (rc == 0 && state == LOCK_STATE_NONE) {
                 add_leftover(&found, key, directory.len);
             }
         }
+        lock_lookup_close(&lookup);
         seen += page->n_kvs;
     }
     warn_leftovers(&found.listed, "items and fields of lists", page == NULL);

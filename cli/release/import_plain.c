@@ -44,6 +44,8 @@ struct merge {
     struct import_result *result;
     struct txn_build txn;
     struct preflight check;
+    struct lock_lookup lookup;
+    struct lock_skips look_alikes;
     struct arena *arena;               /* of this round */
     size_t next;                       /* file */
     struct slice gone_from, gone_last; /* a run of keys to delete; from.len 0: none */
@@ -136,7 +138,7 @@ static int add_new(struct merge *m, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    rc = lock_lookup_exported(m->import->session, key, content, &lease, err);
+    rc = lock_lookup_exported(&m->lookup, key, content, &lease, &m->look_alikes, err);
     if (rc != 0 || skips_lock(m, key, NULL, (struct key_state){true, content, lease})) {
         return rc;
     }
@@ -264,12 +266,19 @@ static int merge_all(struct merge *m, struct err *err)
         return rc;
     }
     add_conditions(m, &owned);
+    m->lookup.client = import->client;
+    for (size_t i = 0; i < import->tree->n; i++) {
+        const struct tree_file *file = &import->tree->files[i];
+
+        lock_lookup_add(&m->lookup, import_key(import->layout.base, file, m->arena));
+    }
     for (size_t i = 0; rc == 0 && i < owned.ranges.n; i++) {
         rc = merge_range(m, &owned.ranges.items[i], owned.revision, err);
     }
     while (rc == 0 && m->next < import->tree->n) {
         rc = add_new(m, err);
     }
+    lock_lookup_close(&m->lookup);
     m->result->beside_releases = owned.has_releases;
     m->result->n_nested = owned.n_nested;
     m->result->nested = arena_dup(&import->session->arena, owned.nested);
@@ -300,6 +309,7 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
         return rc;
     }
     if (m.txn.request.n_success == 0 || import->diff != NULL) {
+        lock_lookup_warn(&m.look_alikes);
         *done = true;
         return 0;
     }
@@ -307,6 +317,9 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
     if (rc == 0) {
         *done = res->succeeded;
         result->revision = res->header != NULL ? res->header->revision : 0;
+    }
+    if (rc != 0 || *done) { /* no round follows */
+        lock_lookup_warn(&m.look_alikes);
     }
     return rc;
 }

@@ -3,12 +3,15 @@
 
 #include <stdlib.h>
 
+#include "api/status.h"
 #include "base/limits.h"
-#include "cli/lib/refusal.h"
-#include "cli/print/key_range.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "cli/files/layout.h"
+#include "cli/pages.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
-#include "cli/release/last_writer.h"
+#include "history.pb-c.h"
 #include "lock.pb-c.h"
 
 #define GENERATED_LEASE_MIN (INT64_C(1) << 52) /* 14 hex digits, unlike list indexes */
@@ -32,70 +35,172 @@ static bool has_lock_mark(struct slice value)
 }
 
 struct stored_key {
-    bool exists;
+    struct slice key;
+    bool found;
     enum lock_state state; /* that its deletion would damage */
 };
 
-/* rev 0 means now. */
-static int read_key(struct client *client, struct slice key, int64_t rev,
-                    struct stored_key *out, struct err *err)
+static bool needs_lookup(struct slice key)
+{
+    return lock_state_has_period_name(key) || names_generated_lease(key);
+}
+
+void lock_lookup_add(struct lock_lookup *lookup, struct slice key)
+{
+    if (!needs_lookup(key)) {
+        return;
+    }
+    if (lookup->n == lookup->room) {
+        lookup->room = 2 * lookup->room + 1;
+        lookup->keys = mem_grow(lookup->keys, lookup->room * sizeof(*lookup->keys));
+    }
+    lookup->keys[lookup->n++] = (struct stored_key){.key = key};
+}
+
+void lock_lookup_close(struct lock_lookup *lookup)
+{
+    free(lookup->keys);
+}
+
+static int by_key(const void *key, const void *item)
+{
+    return slice_cmp(*(const struct slice *)key, ((const struct stored_key *)item)->key);
+}
+
+static struct stored_key *find(struct stored_key *keys, size_t n, struct slice key)
+{
+    return bsearch(&key, keys, n, sizeof(*keys), by_key);
+}
+
+/* Versions arrive newest first, and only the newest counts. */
+static void record_version(struct stored_key *keys, size_t n, const Mvccpb__KeyValue *kv)
+{
+    struct stored_key *item = find(keys, n, api_slice(kv->key));
+
+    if (item != NULL && !item->found) {
+        item->found = true;
+        item->state = lock_state_check(item->key, key_state_of_message(kv), KEY_ABSENT);
+    }
+}
+
+/* `end` ends the range of the keys. It is empty for a single key. */
+typedef int range_reader(struct client *client, struct stored_key *keys, size_t n,
+                         struct slice end, struct err *err);
+
+static int read_present(struct client *client, struct stored_key *keys, size_t n,
+                        struct slice end, struct err *err)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    const Etcdserverpb__RangeResponse *res;
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    size_t next = 0;
     int rc;
 
-    request.key = api_bytes(key);
-    request.revision = rev;
-    rc = client_call(client, &client_range, &request.base, &arena, &res, err);
-    if (rc == 0) {
-        struct key_state now = key_state_of_message(res->n_kvs > 0 ? res->kvs[0] : NULL);
+    request.key = api_bytes(keys[0].key);
+    request.range_end = api_bytes(end);
+    pages_open(&pages, client, &request);
+    while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            record_version(keys, n, page->kvs[i]);
+            while (next + 1 < n &&
+                   slice_cmp(keys[next].key, api_slice(page->kvs[i]->key)) <= 0) {
+                next++;
+            }
+        }
+        pages_skip_to(&pages, keys[next].key, INT64_MAX);
+    }
+    pages_close(&pages);
+    return rc;
+}
 
-        *out = (struct stored_key){now.exists, lock_state_check(key, now, KEY_ABSENT)};
+/* Reads the versions before the keys' deletion, if the server has and shows them. */
+static int read_deleted(struct client *client, struct stored_key *keys, size_t n,
+                        struct slice end, struct err *err)
+{
+    Kvd__V1__ChangesRequest request = KVD__V1__CHANGES_REQUEST__INIT;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const Kvd__V1__ChangesResponse *res;
+    int rc;
+
+    request.key = api_bytes(keys[0].key);
+    request.range_end = api_bytes(end);
+    request.keys_only = true;
+    request.limit = n == 1 ? 2 : 0;
+    rc = client_call(client, &client_changes, &request.base, &arena, &res, err);
+    for (size_t i = 0; rc == 0 && i < res->n_changes; i++) {
+        if (!res->changes[i]->deleted) {
+            record_version(keys, n, res->changes[i]->kv);
+        }
+    }
+    if (rc == 0 && n > 1 && res->next != 0) {
+        rc = ERR_TOO_BIG;
+    } else if (rc == ERR_REFUSED &&
+               (n == 1 || client_status_code(client) == GRPC_UNIMPLEMENTED)) {
+        rc = 0;
     }
     arena_close(&arena);
     return rc;
 }
 
-/* Reads the version before the key's deletion, if the history has it. */
-static int read_deleted(struct session *session, struct slice key, struct stored_key *out,
-                        struct err *err)
+/* Reads the keys that were not found yet. The range is halved if other keys in it are
+ * not readable or its history is too long for one reply, and grows again afterwards. */
+static int read_missing(struct lock_lookup *lookup, range_reader *reader, struct err *err)
 {
-    struct last_writer_source source = {.session = session};
-    struct key_range range = {.key = api_bytes(key)};
-    struct last_writer writer;
-    int64_t deleted = 0;
-    int rc = last_writer_of_range(&source, &range, 0, &deleted, &writer, err);
-
-    if (rc != 0 || deleted == 0) {
-        return rc;
-    }
-    rc = read_key(session_client(session), key, deleted - 1, out, err);
-    return rc != 0 && refusal_in(err) == REFUSAL_COMPACTED ? 0 : rc;
-}
-
-int lock_lookup_listed(struct client *client, const Etcdserverpb__RangeResponse *page,
-                       size_t i, enum lock_state *out, struct err *err)
-{
-    struct slice key = api_slice(page->kvs[i]->key);
-    struct stored_key stored = {
-        .state = lock_state_check(key, key_state_of_message(page->kvs[i]), KEY_ABSENT)};
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     int rc = 0;
 
-    /* Older servers list keys without their leases. */
-    if (stored.state == LOCK_STATE_NONE &&
-        (lock_state_has_period_name(key) || names_generated_lease(key))) {
-        rc = read_key(client, key, 0, &stored, err);
+    for (size_t at = 0, n = lookup->n; rc == 0 && at < lookup->n;) {
+        struct stored_key *keys = &lookup->keys[at];
+        struct slice end;
+
+        if (keys->found) {
+            at++;
+            continue;
+        }
+        n = u64_min(n, lookup->n - at);
+        arena_reset(&arena);
+        end = slice_join(keys[n - 1].key, slice_of("", 1), &arena);
+        rc = reader(lookup->client, keys, n, n > 1 ? end : slice_of(NULL, 0), err);
+        if (n > 1 && (rc == ERR_REFUSED || rc == ERR_TOO_BIG)) {
+            rc = 0;
+            n /= 2;
+        } else {
+            at += n;
+            n *= 2;
+        }
     }
-    *out = stored.state;
+    lookup->is_read = true;
+    arena_close(&arena);
     return rc;
 }
 
-int lock_lookup_exported(struct session *session, struct slice key, struct slice value,
-                         int64_t *lease, struct err *err)
+int lock_lookup_listed(struct lock_lookup *lookup,
+                       const Etcdserverpb__RangeResponse *page, size_t i,
+                       enum lock_state *out, struct err *err)
 {
-    struct stored_key stored = {0};
-    int rc;
+    struct slice key = api_slice(page->kvs[i]->key);
+    int rc = 0;
+
+    *out = lock_state_check(key, key_state_of_message(page->kvs[i]), KEY_ABSENT);
+    if (*out != LOCK_STATE_NONE || !needs_lookup(key)) {
+        return 0;
+    }
+    /* Some servers list keys without their leases. */
+    if (!lookup->is_read) {
+        for (size_t k = 0; k < page->n_kvs; k++) {
+            lock_lookup_add(lookup, api_slice(page->kvs[k]->key));
+        }
+        rc = read_missing(lookup, read_present, err);
+    }
+    *out = find(lookup->keys, lookup->n, key)->state;
+    return rc;
+}
+
+int lock_lookup_exported(struct lock_lookup *lookup, struct slice key, struct slice value,
+                         int64_t *lease, struct lock_skips *look_alikes, struct err *err)
+{
+    const struct stored_key *stored;
+    int rc = 0;
 
     *lease = lock_state_named_lease(key);
     if (*lease == 0 || has_lock_mark(value)) {
@@ -105,23 +210,31 @@ int lock_lookup_exported(struct session *session, struct slice key, struct slice
     if (!names_generated_lease(key)) {
         return 0;
     }
-    rc = read_key(session_client(session), key, 0, &stored, err);
-    if (rc == 0 && !stored.exists) {
-        rc = read_deleted(session, key, &stored, err);
+    if (!lookup->is_read) {
+        rc = read_missing(lookup, read_present, err);
+        rc = rc == 0 ? read_missing(lookup, read_deleted, err) : rc;
     }
-    if (rc != 0) {
-        return rc;
-    }
-    if (stored.state == LOCK_STATE_ENTRY) {
+    stored = find(lookup->keys, lookup->n, key);
+    if (stored->state == LOCK_STATE_ENTRY) {
         *lease = lock_state_named_lease(key);
-    } else if (!stored.exists && value.len == 0) {
-        char *name = plain_text(key, KEY_SHOWN);
-
-        fprintf(stderr,
-                "warning: %s looks like an exported lock entry; if it is one, delete the "
-                "key, because etcd clients would wait for it forever\n",
-                name);
-        free(name);
+    } else if (rc == 0 && !stored->found && value.len == 0) {
+        lock_skips_add(look_alikes, stored->key);
     }
-    return 0;
+    return rc;
+}
+
+void lock_lookup_warn(const struct lock_skips *look_alikes)
+{
+    char *first;
+
+    if (look_alikes->n == 0) {
+        return;
+    }
+    first = plain_text(look_alikes->first, KEY_SHOWN);
+    fprintf(stderr,
+            "warning: empty keys that look like exported lock entries: %zu (%s%s); "
+            "delete any that came from a lock, because etcd clients would wait for them "
+            "forever\n",
+            look_alikes->n, first, look_alikes->n > 1 ? ", ..." : "");
+    free(first);
 }

@@ -171,14 +171,17 @@ int owned_exclude_locks(struct owned *owned, struct client *client, struct err *
 
     pages_open_keys(&pages, client, owned->layout->base, owned->revision, owned->arena);
     while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        struct lock_lookup lookup = {.client = client};
+
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
             enum lock_state state;
 
-            rc = lock_lookup_listed(client, page, i, &state, err);
+            rc = lock_lookup_listed(&lookup, page, i, &state, err);
             if (rc == 0 && state != LOCK_STATE_NONE) {
                 exclude_key(owned, arena_dup(owned->arena, api_slice(page->kvs[i]->key)));
             }
         }
+        lock_lookup_close(&lookup);
     }
     pages_close(&pages);
     return rc;

@@ -185,18 +185,21 @@ int retention_check_locks(struct client *client, struct slice release, int64_t *
     *rev = 0;
     pages_open_keys(&pages, client, release, 0, &arena);
     while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        struct lock_lookup lookup = {.client = client};
+
         *rev = page->header != NULL ? page->header->revision : 0;
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
             const Mvccpb__KeyValue *kv = page->kvs[i];
             enum lock_state state;
 
-            rc = lock_lookup_listed(client, page, i, &state, err);
+            rc = lock_lookup_listed(&lookup, page, i, &state, err);
             if (rc == 0 && state == LOCK_STATE_ENTRY) {
                 rc = refuse_locked(api_slice(kv->key), err);
             } else if (rc == 0 && state == LOCK_STATE_RECORD) {
                 rc = check_record(client, release, kv, page->count, &arena, err);
             }
         }
+        lock_lookup_close(&lookup);
     }
     pages_close(&pages);
     arena_close(&arena);

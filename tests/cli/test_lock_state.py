@@ -6,6 +6,7 @@ Every kvctl command needs a row in ROWS, or a place in EXEMPT. A row is a shell 
 restricted user runs on a prefix $P of its own; Table.arrange describes what is there."""
 
 import itertools
+import json
 import re
 import subprocess
 from typing import NamedTuple
@@ -251,6 +252,44 @@ class Corners(Case):
             request += 1
         self.assertGreater(request, 0)
 
+    @manual("the relay reads the requests")
+    def test_look_alike_keys_cause_no_request_each(self):
+        names = [str(20270101120000 + i) for i in range(1200)]
+        self.write("many.json", json.dumps(dict.fromkeys(names, "")))
+        for name in names[:120]:
+            self.write("release/" + name)
+        load = "load many.json --prefix $P"
+        for setup, command, warned in (
+                ("", load, ["1200"]), ("", load, []), ("kvctl del --prefix $P/", load, []),
+                ("", "load a.env --prefix $P", []),
+                ("full", "import conf --prefix $P --prune --release", []),
+                ("", "import release --prefix $P/plain", ["120"]),
+                ("releases", "release delete $P v1", [])):
+            with self.subTest(setup=setup, command=command):
+                self.must(setup)
+                sent = []
+                self.relay.on_request = sent.append
+                output = self.must("kvctl --context relay " + command)
+                self.assertLess(sum(self.key("") in data for data in sent), 80)
+                self.assertEqual(re.findall(r"lock entries: (\d+)", output), warned)
+
+    @needs_managed
+    def test_ended_locks_are_found_in_a_long_history_and_around_unreadable_keys(self):
+        ended = {f"{part}/{i}/{LEASE:x}": ("", LEASE) for part in "ac" for i in range(5)}
+        hashes = {f"a/3/{OTHER + i:x}": ("", 0) for i in range(100)}
+        reused = f"c/{LEASE:x}"
+        self.store({**ended, reused: ("", LEASE)})
+        self.compact()
+        self.store({}, *ended)
+        for _ in range(25):
+            self.store({**hashes, reused: ("", 0)})
+        self.store({}, *hashes, reused)
+        self.write("all.json", json.dumps(dict.fromkeys([*ended, *hashes, reused], "")))
+        for user, prefixes in (("alice", ["/app/"]), ("bob", ["/app/a/", "/app/c/"])):
+            self.act_as(user, *(f"readwrite {prefix} --prefix" for prefix in prefixes))
+            self.assertIn("101 created, 10 lock",
+                          self.must("kvctl load all.json --prefix $P --dry-run"))
+
     def test_more_locks_than_a_transaction_has_operations(self):
         self.store(SETTINGS)
         for batch in range(3):
@@ -265,7 +304,7 @@ class Corners(Case):
         self.assertRegex(self.must("kvctl import e --prefix $P"), SKIPPED % 2)
         self.compact()
         self.assertRegex(self.must("kvctl import e --prefix $P"),
-                         WAITER + " looks like an exported lock entry.*\n" + SKIPPED % 1)
+                         rf"exported lock entries: 1 \(/app/{WAITER}\).*\n" + SKIPPED % 1)
 
     def test_a_file_that_is_named_after_a_hash_is_imported_again(self):
         self.write(f"conf/{LEASE:x}", "x")
