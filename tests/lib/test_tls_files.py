@@ -4,6 +4,7 @@
 import re
 import shutil
 import unittest
+from unittest import mock
 
 from kvd._tls import Tls
 from tests.harness import report
@@ -93,6 +94,12 @@ class Python(TlsFiles, unittest.TestCase):
         self.assertEqual(self.reader.log().count(str(key)), 1)
         shutil.copy(self.original + "/login/client.key", key)
         self.assertEqual(self.reader.get(), SERVED)
+
+    def test_a_new_client_does_not_parse_its_files_on_the_event_loop(self):
+        paths = [self.login / name for name in ("ca.crt", "client.key", "client.crt")]
+        with mock.patch("ssl.SSLContext") as context:
+            self.assertEqual(Tls(*paths).contents(), [read(path) for path in paths])
+        context.assert_not_called()
 
     def test_empty_files_mean_the_defaults_only_outside_a_login_directory(self):
         # Debian's grpcio has no such defaults, so this compares what gRPC is given.

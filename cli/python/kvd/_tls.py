@@ -46,7 +46,8 @@ class Tls:
         contents, trouble = None, ""
         try:
             contents = self._read()
-            if any(self._paths) and (contents != self._contents or self._trouble is None):
+            # Parsing a bundle of CAs would block the event loop of every new client.
+            if contents != self._contents or self._trouble is None and self._has_empty_file():
                 trouble = self._check()
                 if not trouble and self._read() == contents:
                     self._contents = contents
@@ -63,6 +64,10 @@ class Tls:
         if self._refused[0] != contents:
             self._refused = (contents, now())
         return now() - self._refused[1]
+
+    def _has_empty_file(self) -> bool:
+        return any(path and not (pem or b"").strip()
+                   for path, pem in zip(self._paths, self._contents))
 
     def _check(self) -> str:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
