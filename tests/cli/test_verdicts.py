@@ -143,13 +143,16 @@ class Reports(VerdictCase):
         self.release("v1", "port=1\n")
         for name, release, state in (("gone", "v1", "runs"), ("web-1", "", "failed"),
                                      ("web-2", "", "failed")):
-            report = json.dumps(dict(release=release, wanted="v1", state=state))
+            report = json.dumps(dict(release=release, wanted="v1", state=state,
+                                     failures=int(state == "failed")))
             # A report without a lease is that of an unreachable host.
             client.put((self.prefix + ".hosts/" + name).encode(), report.encode())
         warning, = warnings()
         self.assertRegex(warning, "host-failed.*web-1 .*one of 2.* unreachable.* failed with v1")
         self.status(OK)
         self.expect(HOST, "release", "status", self.prefix, "--wait", "200ms")
+        self.release("v2", "port=2\n")
+        self.assertEqual(warnings(), [warning], "a switch restarts no dead host")
         self.out("del", "--prefix", self.prefix + ".hosts/web-")
         self.assertEqual(warnings(), [])
 
