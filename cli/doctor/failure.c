@@ -1,5 +1,8 @@
 #include "cli/doctor/failure.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 #include "api/status.h"
 #include "base/mem.h"
 
@@ -38,6 +41,19 @@ const void *failure_call(struct failure *failure, struct source *source,
     return reply;
 }
 
+static void add_skipped(const struct failure *failure, struct findings *out)
+{
+    char *earlier = out->skipped;
+
+    if (earlier != NULL && strstr(earlier, failure->subject) != NULL) {
+        return; /* several members refuse it */
+    }
+    out->skipped =
+        mem_printf("%s%scannot check %s: %s", earlier != NULL ? earlier : "",
+                   earlier != NULL ? "; " : "", failure->subject, failure->err.text);
+    free(earlier);
+}
+
 void failure_report(const struct failure *failure, const struct source *source,
                     struct findings *out)
 {
@@ -45,8 +61,7 @@ void failure_report(const struct failure *failure, const struct source *source,
         findings_add(out, FINDING_REQUEST,
                      mem_printf("a request to %s for %s failed: %s", source->name,
                                 failure->subject, failure->err.text));
-    } else if (failure->err.code != 0 && out->skipped == NULL) {
-        out->skipped =
-            mem_printf("cannot check %s: %s", failure->subject, failure->err.text);
+    } else if (failure->err.code != 0) {
+        add_skipped(failure, out);
     }
 }

@@ -218,6 +218,8 @@ class Doctor(DoctorTest):
         done = user.kvctl("doctor")
         self.assertNotIn("No problems found", done.stdout)
         self.assertRegex(done.stderr, "cannot check .*permission denied")
+        for subject in ("the members' keys", "all configuration releases"):
+            self.assertEqual(done.stderr.count(subject), 1, done.stderr)
 
     def test_each_failed_request_is_a_problem(self):
         proxy = FailingProxy(self.manual("requests", size=1).start_and_wait().members[0])
