@@ -11,7 +11,7 @@ import time
 
 from tests.harness import kvctl, report
 from tests.harness.cluster import eventually
-from tests.harness.cutover import CHOSEN, LEASE, SECONDS, CutoverCase, Gate, Step
+from tests.harness.cutover import CHOSEN, KV, LEASE, SECONDS, CutoverCase, Gate, Step
 
 STAGE = 2
 NEEDS = ["servers"]
@@ -71,6 +71,12 @@ class Failover(CutoverCase):
         gate.release()
         self.assertEqual(mirror.wait(), 0, mirror.errors)
         self.assertEqual(self.target.keys().keys(), self.source.keys().keys())
+        status = self.start("status")
+        self.assertEqual(status.wait(), 0, status.out)
+        self.target.call(KV + "DeleteRange", key=b"/services/1")  # its lease is alive
+        status = self.start("status")
+        self.assertEqual(status.wait(), 4)
+        self.assertEqual(status.out, b'only at the source: "/services/1"\n')
 
 
 class Planned(CutoverCase):
