@@ -157,6 +157,43 @@ class Planned(CutoverCase):
         self.assert_promoted(self.start("cutover", "--source-lost", "--force"), warns=True)
 
 
+class Prefixes(CutoverCase):
+    def follow(self, prefix, *words):
+        """Returns when the mirror has settled the leases and follows the source."""
+        mirror = self.start("--prefix", prefix, *words)
+        mirror.wait_error("source revision")
+        value = b"%d" % time.monotonic_ns()
+        self.source.call(KV + "Put", key=prefix.encode() + b"probe", value=value)
+        copies = 2 if self.target is self.source else 1
+        eventually("it follows", lambda: copies == sum(
+            kv[2] == value for kv in self.target.keys().values()), SECONDS)
+        return mirror
+
+    def lock_version(self):
+        return self.target.call(KV + "Range", key=b"/lock1/1").kvs[0].version
+
+    def test_a_mirror_parks_no_lock_of_a_prefix_that_was_cut_over(self):
+        self.follow("/lock1/")
+        self.assertEqual(
+            self.start("cutover", "--prefix", "/lock1/", "--source-lost", "--force").wait(), 0)
+        version = self.lock_version()
+        other = self.follow("/services/")
+        self.assertEqual(self.lock_version(), version)
+
+        other.stop()
+        self.target.call(LEASE + "LeaseRevoke", ID=2)  # its TTL is not extended
+        self.follow("/services/")
+        self.assertIn(b"/services/2", self.target.keys())
+
+        self.assertEqual(self.start("cutover", "--prefix", "/lock1/", "--undo").wait(), 0)
+        eventually("the lease is extended again", lambda: self.target.granted(1) == 600, SECONDS)
+
+    def test_a_mirror_within_one_cluster_parks_no_lock(self):
+        self.target = self.source
+        self.follow("/services/", "--to-prefix", "/copy/")
+        self.assertEqual(self.lock_version(), 1)
+
+
 class Authenticated(CutoverCase):
     def setUp(self):
         super().setUp()
