@@ -102,3 +102,17 @@ def no_member_has_crashed():
     for process in list(exits.watched):
         if process.has_failed():
             process.release()
+
+
+@pytest.fixture(autouse=True, scope="class")
+def class_cleanups_succeed(request):
+    """pytest 7 discards their errors, among them the crashes that closing a cluster finds."""
+    yield
+    for _, error, _ in getattr(request.cls, "tearDown_exceptions", ()):
+        raise error
+
+
+@pytest.fixture(autouse=True, scope="module")
+def module_cleanups_run():
+    yield
+    unittest.doModuleCleanups()

@@ -49,8 +49,12 @@ class Sample(unittest.TestCase):
 
     def test_skip(self):
         self.skipTest("no reason to run")
-
-if __name__ == "__main__":
+"""
+MAIN = '\nif __name__ == "__main__":\n'
+FAILING_CLEANUP = """
+class Cleanup(unittest.TestCase):
+    def test_cleanup(self):
+        self.addClassCleanup(self.fail)
 """
 
 
@@ -102,10 +106,10 @@ class Suites(unittest.TestCase):
 
 
 class Pytest(unittest.TestCase):
-    def run_sample(self, main):
+    def run_sample(self, main, more=""):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         shutil.copy(suites.path("tests/conftest.py"), folder)
-        (folder / "test_sample.py").write_text(SAMPLE + main)
+        (folder / "test_sample.py").write_text(SAMPLE + more + MAIN + main)
         ended = python("-m", "pytest", "-v", folder)
         self.assertEqual(ended.returncode, 1, ended.stdout)
         self.assertIn("m1 was ended by SIGABRT", ended.stdout)
@@ -121,6 +125,9 @@ class Pytest(unittest.TestCase):
         output = self.run_sample("    report.main()\n")
         self.assertIn("test_crash ERROR", output)
         self.assertIn(" 1 error ", output)
+
+    def test_a_failed_class_cleanup_is_an_error(self):
+        self.assertIn("test_cleanup ERROR", self.run_sample("    report.main()\n", FAILING_CLEANUP))
 
     def test_a_file_that_prepares_its_process_runs_as_a_program(self):
         output = self.run_sample("    PREPARED = True\n    report.main()\n")
