@@ -7,7 +7,7 @@ import subprocess
 from tests.chaos.member import state_in
 from tests.compat import content, content6
 from tests.harness.api import Api
-from tests.harness.cluster import ROOT, Cluster, Member, environment, eventually
+from tests.harness.cluster import Cluster, Member, environment, eventually
 from tests.runner.suites import released
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -40,8 +40,8 @@ def sampled():
 
 
 def released_tree():
-    """The tree that RELEASED names; by default, that of the last release."""
-    return os.environ.get("RELEASED") or os.path.join(ROOT, "build", "released", released()[-1])
+    """The tree that RELEASED names. pytest imports tests without that variable."""
+    return os.environ.get("RELEASED", "RELEASED-is-not-set")
 
 
 def released_server():

@@ -1,6 +1,6 @@
 // Package testserver stands in for the package of that name in k8s.io/apiserver, which
 // embeds etcd. It starts a kvd process instead, so that the storage tests of Kubernetes run
-// against kvd unchanged. tests/interop/test_kubernetes.py puts this file in place.
+// against kvd unchanged. tests/interop/kubernetes/run puts this file in place.
 package testserver
 
 import (
