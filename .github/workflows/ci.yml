@@ -40,6 +40,8 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: '**/go.sum'
+      - name: Create loop devices # a container does not see those that the kernel adds later
+        run: for n in $(seq 0 63); do [ -e "/dev/loop$n" ] || mknod "/dev/loop$n" b 7 "$n"; done
       - name: Run both test stages
         run: .ci/run
       - name: Keep the logs
