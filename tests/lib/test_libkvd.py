@@ -150,6 +150,7 @@ class Library(unittest.TestCase):
         self.assertIn("kvd_open", declared)
         self.assertEqual(sorted(declared - called), [])
 
+    @unittest.skipIf(os.environ.get("INSTRUMENTED"), "the counters of make coverage add symbols")
     def test_only_public_functions_are_exported(self):
         shown = run(["nm", "-D", "--defined-only", LIBDIR + "/libkvd.so"]).splitlines()
         names = [line.split()[-1] for line in shown]
@@ -157,6 +158,7 @@ class Library(unittest.TestCase):
         self.assertIn("kvd_open", names)
         self.assertEqual([name for name in names if not name.startswith("kvd_")], [])
 
+    @unittest.skipIf(os.environ.get("INSTRUMENTED"), "the counters of make coverage add symbols")
     def test_the_static_library_defines_no_other_global_name(self):
         shown = run(["nm", "-g", "--defined-only", LIBDIR + "/libkvd.a"]).splitlines()
         names = [line.split()[-1] for line in shown if len(line.split()) == 3]
