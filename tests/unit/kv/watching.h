@@ -9,7 +9,9 @@
 #include "tests/unit/kv/draw.h"
 #include "tests/unit/kv/fixture.h"
 
+#ifndef N_KEYS
 #define N_KEYS 24
+#endif
 
 /* A pair as it stands; number 0: it does not. */
 struct seen_pair {
@@ -45,7 +47,7 @@ static struct seen s;
 
 static inline void key_text(int key, char out[8])
 {
-    snprintf(out, 8, "k%02u", (unsigned)key % 100);
+    snprintf(out, 8, "k%0*u", N_KEYS < 100 ? 2 : 4, (unsigned)key % 10000);
 }
 
 static inline void seen_open(void)
