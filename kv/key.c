@@ -210,13 +210,18 @@ bool key_at(const struct key *key, int64_t rev, struct version *out)
 
 bool key_is_live_at(const struct key *key, int64_t rev)
 {
+    return key->rev <= rev ? key_is_live(key) : key_live_row_at(key, rev) != 0;
+}
+
+int64_t key_live_row_at(const struct key *key, int64_t rev)
+{
     uint32_t n;
 
     if (key->rev <= rev) {
-        return key_is_live(key);
+        return key_is_live(key) ? key->seq : 0;
     }
     n = past_upto(key->past, rev);
-    return n > 0 && !mark_is_tombstone(&key->past->at[n - 1]);
+    return n > 0 && !mark_is_tombstone(&key->past->at[n - 1]) ? key->past->at[n - 1].seq : 0;
 }
 
 bool key_change_after(const struct key *key, int64_t rev, int64_t seq,

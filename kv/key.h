@@ -70,6 +70,10 @@ bool key_accepts(const struct key *key, const struct version *version);
 bool key_at(const struct key *key, int64_t rev, struct version *out);
 bool key_is_live_at(const struct key *key, int64_t rev);
 
+/* The row of the put that is current at rev, or 0. This takes logarithmic time, whereas
+ * key_at may visit every version that precedes a delete. */
+int64_t key_live_row_at(const struct key *key, int64_t rev);
+
 /* A version's position in the history. */
 struct key_change {
     const struct key *key;

@@ -45,15 +45,14 @@ bool watch_drops(const struct watch *watch, bool is_delete)
 bool watch_find_prev(struct kv *kv, const struct row *row, struct row *prev)
 {
     const struct key *key = index_find(&kv->index, row->key);
-    struct version version;
-
     int64_t rev = row->rev - (INJECTED(kv->plants, KV_PLANT_OLD_PREV_KV) ? 2 : 1);
+    int64_t seq = key != NULL ? key_live_row_at(key, rev) : 0;
 
     /* As in etcd, a key that is made has none, also where its revision deleted it first.
      */
     return row->created != row->rev && row->rev - 1 >= kv->meta.compact_revision &&
-           key != NULL && key_at(key, rev, &version) && version.number != 0 &&
-           history_read_old(kv, row->key, version.seq, prev);
+           seq != 0 &&
+           history_read_old(kv, row->key, seq, prev);
 }
 
 /* Nobody needs the event there: those who do not wait for it will read the history. */

@@ -45,6 +45,7 @@ static void expect_at(const struct key *key, int64_t rev, int64_t seq, int64_t c
     cr_expect_eq(version.created, created);
     cr_expect_eq(version.number, number);
     cr_expect_eq(key_is_live_at(key, rev), number != 0);
+    cr_expect_eq(key_live_row_at(key, rev), number != 0 ? seq : 0);
 }
 
 Test(key, tells_each_version_as_it_was)

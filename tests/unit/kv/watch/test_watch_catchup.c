@@ -1,5 +1,7 @@
 /* Catching up: its two ways of finding rows agree, and its cost follows the events. */
 /* STAGE = 2 */
+#include <time.h>
+
 #include "base/limits.h"
 #include "tests/unit/kv/watching.h"
 
@@ -122,6 +124,33 @@ Test(watch_catchup, short_reads_of_a_turn_are_bounded)
         cr_assert_eq(spies[i].n_told, 20);
         spy_close(&spies[i]);
     }
+}
+
+/* The CPU time of replaying the first key from that revision. */
+static clock_t replay_time(int64_t start)
+{
+    clock_t began = clock();
+    struct spy spy;
+
+    spy_open(&spy, 0, 1, start, WATCH_PREV_KV);
+    spy_drain(&spy);
+    spy_close(&spy);
+    return clock() - began;
+}
+
+Test(watch_catchup, prev_kv_of_a_deleted_key_costs_as_much_as_of_a_live_one, .timeout = 300)
+{
+    clock_t live;
+
+    s.fx.keeps_tail = true;
+    for (int i = 0; i < 30000; i++) {
+        write_put(0);
+        arena_reset(&s.fx.arena);
+    }
+    live = replay_time(20000);
+    write_delete(0, 1);
+
+    cr_assert_lt(replay_time(20000), 3 * live);
 }
 
 /* ---- at random ---- */
