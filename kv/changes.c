@@ -6,11 +6,16 @@
  * goes on is a name, and what is newer than the revision asked for does not count. When
  * compaction moved on meanwhile, all begins anew, for gathered rows may be gone.
  *
+ * Walking a large range for each reply would make a whole log quadratic. So the walk
+ * alternates with a SEARCH of the history, backward from the newest row that counts. Both
+ * find the same rows, and the first to finish supplies them.
+ *
  * What can fail: a revision that is in the future or compacted. */
 #include <stdlib.h>
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "kv/kv_private.h"
 #include "kv/range.h"
 #include "kv/reply.h"
@@ -19,6 +24,22 @@
 #include "kv/sqlite/history.h"
 
 #define GATHERED_MAX (4 * LIMIT_CHANGES) /* rows, before the older ones are dropped */
+#define SEARCH_ROWS  (LIMIT_CHANGES + 1) /* read in one turn */
+
+/* The newest rows that were found so far. */
+struct gathered {
+    int64_t *rows; /* capacity: GATHERED_MAX */
+    size_t n;
+    int64_t oldest; /* rows before it are not among the newest */
+};
+
+/* Rows can only be read forward, so the search goes back in windows that double. */
+struct search {
+    int64_t after; /* the window is (after, last] */
+    int64_t last;
+    int64_t seq; /* of the last row that was read */
+    struct gathered found;
+};
 
 struct changes {
     struct kv_scan base;
@@ -28,13 +49,13 @@ struct changes {
     int64_t rev;       /* nothing newer */
     int64_t before;    /* rows from here on do not count */
     int64_t compacted; /* compact revision when the walk began */
-    bool walked;
     struct slice next; /* key where the walk goes on */
-    int64_t *rows;     /* gathered: GATHERED_MAX have room */
-    size_t n;
-    size_t max;     /* of changes in the reply */
-    int64_t oldest; /* rows before it are not among the newest */
-    size_t bytes;   /* of the reply's keys and values */
+    struct gathered walked;
+    struct search search;
+    bool searches_next;
+    const struct gathered *result; /* NULL until the walk or the search has finished */
+    size_t max;                    /* of changes in the reply */
+    size_t bytes;                  /* of the reply's keys and values */
     Kvd__V1__ChangesResponse *res;
 };
 
@@ -49,21 +70,39 @@ static int newest_first(const void *a, const void *b)
 }
 
 /* Keeps the newest, and one more: so it is known whether there are more. */
-static void drop_older(struct changes *changes)
+static void drop_older(struct gathered *found, size_t max)
 {
-    qsort(changes->rows, changes->n, sizeof(changes->rows[0]), newest_first);
-    if (changes->n > changes->max) {
-        changes->n = changes->max + 1;
-        changes->oldest = changes->rows[changes->max];
+    qsort(found->rows, found->n, sizeof(found->rows[0]), newest_first);
+    if (found->n > max) {
+        found->n = max + 1;
+        found->oldest = found->rows[max];
     }
 }
 
-static void gather(struct changes *changes, int64_t row)
+static void gather(struct gathered *found, size_t max, int64_t row)
 {
-    if (changes->n == GATHERED_MAX) {
-        drop_older(changes);
+    if (found->n == GATHERED_MAX) {
+        drop_older(found, max);
     }
-    changes->rows[changes->n++] = row;
+    if (row > found->oldest) {
+        found->rows[found->n++] = row;
+    }
+}
+
+static void finish_with(struct changes *changes, struct gathered *found)
+{
+    drop_older(found, changes->max);
+    changes->result = found;
+}
+
+/* The key's row for a request of current versions, or 0. Only the lease of the newest
+ * version is known. */
+static int64_t current_row(const struct changes *changes, const struct key *key)
+{
+    int64_t row = key_live_row_at(key, changes->rev);
+    bool is_leased = row == key->seq && key->lease != 0;
+
+    return row < changes->before && (is_leased || !changes->req->leased) ? row : 0;
 }
 
 static void gather_key(struct changes *changes, const struct key *key)
@@ -71,35 +110,43 @@ static void gather_key(struct changes *changes, const struct key *key)
     struct version version;
     int64_t row;
 
+    if (changes->req->current) {
+        gather(&changes->walked, changes->max, current_row(changes, key));
+        return;
+    }
     if (!key_at(key, changes->rev, &version)) {
         return;
     }
-    if (changes->req->current) {
-        if (version.number != 0 && version.seq < changes->before &&
-            (!changes->req->leased || version.lease != 0)) {
-            gather(changes, version.seq);
-        }
-        return;
-    }
     row = version.seq < changes->before ? version.seq + 1 : changes->before;
-    while ((row = key_row_before(key, row, changes->compacted)) > changes->oldest) {
-        gather(changes, row);
+    while ((row = key_row_before(key, row, changes->compacted)) >
+           changes->walked.oldest) {
+        gather(&changes->walked, changes->max, row);
     }
+}
+
+static void open_window(struct search *search, int64_t last, int64_t n_rows)
+{
+    search->last = last;
+    search->seq = search->after = i64_max(last - n_rows, 0);
 }
 
 static void begin_walk(struct changes *changes)
 {
-    changes->compacted = changes->base.kv->meta.compact_revision;
-    changes->walked = false;
+    const struct kv *kv = changes->base.kv;
+
+    changes->compacted = kv->meta.compact_revision;
     changes->next = changes->span.from;
-    changes->n = 0;
-    changes->oldest = 0;
+    changes->walked = (struct gathered){.rows = changes->walked.rows};
+    changes->search.found = (struct gathered){.rows = changes->search.found.rows};
+    open_window(&changes->search, i64_min(changes->before - 1, kv->meta.seq),
+                SEARCH_ROWS);
+    changes->searches_next = false;
+    changes->result = NULL;
     changes->bytes = 0;
     changes->res = NULL;
 }
 
-/* False when the page is used up. */
-static bool walk(struct changes *changes)
+static void walk(struct changes *changes)
 {
     const struct index *index = &changes->base.kv->index;
     size_t left = LIMIT_RANGE_WALK;
@@ -109,13 +156,76 @@ static bool walk(struct changes *changes)
     for (; key != NULL; key = index_next(index, &changes->span, &place)) {
         if (left-- == 0) {
             changes->next = api_slice(reply_bytes(&changes->reply, key_name(key)));
-            return false;
+            return;
         }
         gather_key(changes, key);
     }
-    drop_older(changes);
-    changes->walked = true;
-    return true;
+    finish_with(changes, &changes->walked);
+}
+
+/* Whether gather_key would gather this row. */
+static bool is_wanted(const struct changes *changes, const struct row *row)
+{
+    const struct key *key;
+
+    if (row->rev > changes->rev || slice_cmp(row->key, changes->span.from) < 0 ||
+        span_ends_before(&changes->span, row->key)) {
+        return false;
+    }
+    key = index_find(&changes->base.kv->index, row->key);
+    if (key == NULL) {
+        return false;
+    }
+    if (changes->req->current) {
+        return current_row(changes, key) == row->seq;
+    }
+    return key_row_before(key, row->seq + 1, changes->compacted) == row->seq;
+}
+
+/* Does not wait for deferred reads, because the walk needs no disk. */
+static void search_history(struct changes *changes)
+{
+    struct kv *kv = changes->base.kv;
+    struct search *search = &changes->search;
+    struct history_cursor cursor = history_follow(kv, search->seq, false);
+    size_t left = SEARCH_ROWS;
+    struct row row;
+
+    if (search->found.rows == NULL) {
+        search->found.rows = mem_alloc(GATHERED_MAX * sizeof(search->found.rows[0]));
+    }
+    cold_begin(kv);
+    while (left-- > 0 && history_next(&cursor, &row) && row.seq <= search->last) {
+        if (is_wanted(changes, &row)) {
+            gather(&search->found, changes->max, row.seq);
+        }
+    }
+    history_end(&cursor);
+    (void)cold_end(kv);
+    search->seq = cursor.seq;
+    if (search->seq < search->last) {
+        return;
+    }
+    if (search->found.n > changes->max || search->after == 0) {
+        finish_with(changes, &search->found);
+    } else {
+        open_window(search, search->after, 2 * (search->last - search->after));
+    }
+}
+
+/* One turn's work. Returns whether the rows of the reply are known. */
+static bool find_rows(struct changes *changes)
+{
+    if (changes->result != NULL) {
+        return true;
+    }
+    if (changes->searches_next) {
+        search_history(changes);
+    } else {
+        walk(changes);
+    }
+    changes->searches_next = !changes->searches_next;
+    return changes->result != NULL;
 }
 
 /* ---- the reply ---- */
@@ -162,7 +272,7 @@ static void begin_reply(struct changes *changes)
     if (changes->res != NULL) {
         changes->res->header = reply_header(reply, changes->base.kv->meta.revision);
         changes->res->changes =
-            reply_alloc(reply, changes->n * sizeof(changes->res->changes[0]));
+            reply_alloc(reply, changes->result->n * sizeof(changes->res->changes[0]));
     }
 }
 
@@ -182,8 +292,8 @@ static bool fetch(struct changes *changes)
         begin_reply(changes);
     }
     while (reply_wanted(&changes->reply) && !changes->base.kv->dead &&
-           changes->res->n_changes < changes->n && !is_full(changes)) {
-        int64_t seq = changes->rows[changes->res->n_changes];
+           changes->res->n_changes < changes->result->n && !is_full(changes)) {
+        int64_t seq = changes->result->rows[changes->res->n_changes];
         struct row row;
 
         if (left-- == 0 || cold_has_deferred(changes->base.kv)) {
@@ -227,14 +337,14 @@ static int step(struct changes *changes, enum api_status *status,
         }
         begin_walk(changes);
     }
-    if ((!changes->walked && !walk(changes)) || !fetch_shortly(changes)) {
+    if (!find_rows(changes) || !fetch_shortly(changes)) {
         return 0;
     }
     *status = kv->dead                   ? API_CORRUPT
               : changes->reply.too_large ? API_RESPONSE_TOO_LARGE
                                          : API_OK;
     if (*status == API_OK) {
-        if (changes->res->n_changes == changes->n) {
+        if (changes->res->n_changes == changes->result->n) {
             changes->res->next = 0;
         }
         *out = changes->res;
@@ -256,8 +366,9 @@ static void changes_close(struct kv_scan *base)
 {
     struct changes *changes = container_of(base, struct changes, base);
 
-    free(changes->rows);
-    changes->rows = NULL;
+    free(changes->walked.rows);
+    free(changes->search.found.rows);
+    changes->walked.rows = changes->search.found.rows = NULL;
 }
 
 static struct changes *changes_new(struct kv *kv, const Kvd__V1__ChangesRequest *req,
@@ -273,7 +384,7 @@ static struct changes *changes_new(struct kv *kv, const Kvd__V1__ChangesRequest 
         .span = span_of(req->key, req->range_end),
         .rev = req->revision > 0 ? req->revision : kv->meta.revision,
         .before = req->before > 0 ? req->before : INT64_MAX,
-        .rows = mem_alloc(GATHERED_MAX * sizeof(changes->rows[0])),
+        .walked.rows = mem_alloc(GATHERED_MAX * sizeof(changes->walked.rows[0])),
         .max = limited ? (size_t)req->limit : LIMIT_CHANGES,
     };
     begin_walk(changes);

@@ -4,6 +4,7 @@
 #include "tests/unit/kv/leases.h"
 
 static struct fixture fx;
+static int n_turns; /* of the last request */
 
 static void open_store(void)
 {
@@ -33,8 +34,11 @@ static enum api_status run(const Kvd__V1__ChangesRequest *req,
     struct kv_scan *scan = NULL;
     enum api_status status = kv_changes(fx.kv, req, &fx.arena, out, &scan);
 
+    n_turns = 1 + (scan != NULL);
     if (scan != NULL) {
         while (kv_scan_step(scan, &status, (ProtobufCMessage **)out) == 0) {
+            fixture_work(&fx);
+            n_turns++;
         }
         kv_scan_close(scan);
     }
@@ -391,6 +395,79 @@ Test(changes, random_questions_are_answered_as_by_a_list, .timeout = 120)
                     1 + (int64_t)draw(LIMIT_CHANGES));
         }
     }
+}
+
+/* Compares all pages with the list, in which entry i is row i + 1. */
+static void compare_pages(int from, int to, int64_t rev, bool current)
+{
+    static bool is_superseded[N_KEYS];
+    int64_t compacted = current ? rev : kv_compact_revision(fx.kv);
+    Kvd__V1__ChangesRequest *req = ask(name_of(from), NULL);
+    Kvd__V1__ChangesResponse *res = NULL;
+    size_t at = 0;
+
+    memset(is_superseded, 0, sizeof(is_superseded));
+    req->range_end = bytes_of(&fx, name_of(to));
+    req->revision = rev;
+    req->current = current;
+    req->limit = LIMIT_CHANGES - (int64_t)draw(300);
+    cr_assert_eq(run(req, &res), API_OK);
+    for (size_t i = n_done; i-- > 0;) {
+        const struct done *one = &done[i];
+        bool is_kept = (!current && one->rev >= compacted) ||
+                       (!is_superseded[one->key] && !one->deleted);
+
+        is_superseded[one->key] |= one->rev <= compacted;
+        if (!is_kept || one->rev > rev || one->key < from || one->key >= to) {
+            continue;
+        }
+        if (at == res->n_changes) {
+            cr_assert_gt(res->next, (int64_t)i + 1);
+            req->before = res->next;
+            cr_assert_eq(run(req, &res), API_OK);
+            at = 0;
+        }
+        cr_assert_eq(res->changes[at]->kv->mod_revision, one->rev);
+        cr_assert(slice_eq(api_slice(res->changes[at++]->kv->key),
+                           slice_str(name_of(one->key))));
+    }
+    cr_assert_eq(at, res->n_changes);
+    cr_assert_eq(res->next, 0);
+}
+
+Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 120)
+{
+    draw_seed();
+    fill();
+    for (int round = 0; round < 3; round++) {
+        change_some(300);
+        if (round == 1) {
+            compact_fully(&fx, kv_revision(fx.kv) - 100);
+        } else if (round == 2) {
+            cr_assert_eq(run_compact(&fx, kv_revision(fx.kv) - 100), API_OK);
+        }
+        fx.kv->cold_every = round == 1 ? 2500 : 0;
+        for (int current = 0; current < 2; current++) {
+            compare_pages(1 + (int)draw(10), N_KEYS - (int)draw(10),
+                          kv_revision(fx.kv) - (int64_t)draw(50), current);
+            arena_reset(&fx.arena);
+        }
+    }
+}
+
+Test(changes, a_page_does_not_visit_every_key_of_a_large_range, .timeout = 60)
+{
+    Kvd__V1__ChangesRequest *req = ask("0", "1");
+
+    fill();
+    req->limit = 1;
+    req->before = 5001;
+
+    expect_changes(req, "2:004999=v");
+    cr_expect_eq(n_turns, 2);
+    remove_keys(&fx, "0", "1");
+    expect_changes(req, "2:004999=v");
+    cr_expect_eq(n_turns, 2, "also if all keys are deleted");
 }
 
 /* ---- what happens between the turns of a walk ---- */
