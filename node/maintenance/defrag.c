@@ -20,6 +20,7 @@
 
 #define WASTE_MIN   ((int64_t)(4 * MIB))
 #define WASTE_SHARE 4 /* of the file */
+#define SPARE_FILES 4 /* free space for a backup, a rewrite and growth */
 #define SLICE_BYTES ((int64_t)(256 * KIB))
 
 #define LISTEN_HEARTBEATS 2
@@ -104,13 +105,17 @@ static uint64_t start_ms(const struct node *node)
 
 /* ---- whether to rewrite ---- */
 
+static bool exceeds_rows(const struct defrag *defrag, const struct kv_footprint *size)
+{
+    return size->file_bytes >= 2 * size->row_bytes + defrag->waste_min;
+}
+
 static bool is_bloated(const struct defrag *defrag, const struct kv_footprint *size)
 {
     int64_t waste = size->file_bytes - size->packed_bytes;
 
     return waste >= defrag->waste_min &&
-           (waste >= size->file_bytes / WASTE_SHARE ||
-            size->file_bytes >= 2 * size->row_bytes + defrag->waste_min);
+           (waste >= size->file_bytes / WASTE_SHARE || exceeds_rows(defrag, size));
 }
 
 /* Keeps the free space above the level at which the disk counts as full. */
@@ -131,6 +136,19 @@ static int check_space(const struct node *node, int64_t bytes, struct err *err)
                    "%" PRId64 " MiB; free some disk space",
                    node->dir.path, node->disk_health.space / (int64_t)MIB,
                    (reserve + bytes) / (int64_t)MIB + 1);
+}
+
+/* Later writes reuse the pages that a compaction has freed, so an early rewrite is often
+ * wasted. The file may stay up to half unused, but only within the quota, which bounds
+ * its documented size, and while the disk has ample space. */
+static bool can_postpone(const struct node *node, const struct kv_footprint *size)
+{
+    int64_t quota = node->config->quota_bytes;
+
+    return size->file_bytes < 2 * size->packed_bytes &&
+           !exceeds_rows(&node->defrag, size) &&
+           (quota == 0 || size->file_bytes < quota) &&
+           check_space(node, SPARE_FILES * size->file_bytes, NULL) == 0;
 }
 
 static int check_member(const struct node *node, struct err *err)
@@ -251,7 +269,8 @@ static bool try_to_begin(struct node *node, const struct kv_footprint *size,
     bool rests =
         now_ms < defrag->rests_ms && (!is_urgent || defrag->succeeded != defrag->n_ended);
     bool wanted = defrag->requested > defrag->n_begun ||
-                  (node->state == NODE_SERVING && !rests && is_bloated(defrag, size));
+                  (node->state == NODE_SERVING && !rests && is_bloated(defrag, size) &&
+                   (is_urgent || !can_postpone(node, size)));
     struct err why;
 
     if (wanted && (check_member(node, &why) != 0 ||
