@@ -221,7 +221,8 @@ int64_t key_live_row_at(const struct key *key, int64_t rev)
         return key_is_live(key) ? key->seq : 0;
     }
     n = past_upto(key->past, rev);
-    return n > 0 && !mark_is_tombstone(&key->past->at[n - 1]) ? key->past->at[n - 1].seq : 0;
+    return n > 0 && !mark_is_tombstone(&key->past->at[n - 1]) ? key->past->at[n - 1].seq
+                                                              : 0;
 }
 
 bool key_change_after(const struct key *key, int64_t rev, int64_t seq,

@@ -450,6 +450,7 @@ static void open_machine(struct node *node)
     node->turned_ms = now_ms;
     authn_set_state(&node->authn, node->kv);
     watch_scheduler_init(&node->watching, now_ms);
+    watch_set_mark_bytes(node->kv, reply_budget_of(node->config, 0).watch_marks);
     lock_waiters_init(&node->waits, now_ms);
     renewals_init(&node->renewals, node->proposals, options.request_max);
     upkeep_init(&node->upkeep, node);

@@ -22,6 +22,11 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 void node_set_watch_ring(struct node *node, size_t bytes)
 {
     watch_set_ring(node->kv, bytes);
+    /* With the smallest rings, a few keys suffice to catch up through short bitmaps. */
+    if (bytes != 0 && bytes <= 16 * KIB) {
+        watch_set_merged_keys(node->kv, 2);
+        watch_set_mark_bytes(node->kv, bytes / 16);
+    }
 }
 
 void node_set_lock_steps(struct node *node, size_t steps)

@@ -225,6 +225,12 @@ bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct 
     return read_row(kv, DB_BULK, &name, seq, false, row);
 }
 
+bool history_read_at(struct kv *kv, int64_t seq, bool optional, struct row *row)
+{
+    kv->bulk_seq = seq == kv->bulk_seq + 1 ? kv->bulk_seq : 0;
+    return read_row(kv, DB_BULK, NULL, seq, optional, row);
+}
+
 int64_t history_value_bytes(struct kv *kv, int64_t seq)
 {
     int64_t lease;

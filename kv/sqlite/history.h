@@ -41,6 +41,10 @@ bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row
  * between. */
 bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 
+/* Like history_read_exactly, for a row of any key. If it is optional, a missing row is
+ * not damage, and the result is false. */
+bool history_read_at(struct kv *kv, int64_t seq, bool optional, struct row *row);
+
 /* Of its value; 0 also when it is gone, was deferred, or the store has failed. */
 int64_t history_value_bytes(struct kv *kv, int64_t seq);
 int64_t history_measure(struct kv *kv, int64_t seq, int64_t *lease); /* also its lease */

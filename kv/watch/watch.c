@@ -15,6 +15,7 @@
 #include "kv/kv_private.h"
 #include "kv/sqlite/history.h"
 #include "kv/watch/watch_encode.h"
+#include "kv/watch/watch_marks.h"
 
 static const unsigned watch_next[WATCH_NSTATES] = {
     [WATCH_CLOSED] = 1u << WATCH_WAITING | 1u << WATCH_BEHIND,
@@ -51,8 +52,7 @@ bool watch_find_prev(struct kv *kv, const struct row *row, struct row *prev)
     /* As in etcd, a key that is made has none, also where its revision deleted it first.
      */
     return row->created != row->rev && row->rev - 1 >= kv->meta.compact_revision &&
-           seq != 0 &&
-           history_read_old(kv, row->key, seq, prev);
+           seq != 0 && history_read_old(kv, row->key, seq, prev);
 }
 
 /* Nobody needs the event there: those who do not wait for it will read the history. */
@@ -317,6 +317,7 @@ void watch_remove(struct kv *kv, struct watch *watch)
         return;
     }
     watch_stop_reading(kv, watch);
+    watch_marks_drop(kv, watch);
     watch_move(kv, watch, WATCH_CLOSED);
     spot->n_prev -= (watch->flags & WATCH_PREV_KV) != 0;
     if (--spot->n == 0) {
@@ -332,6 +333,7 @@ void watches_close(struct kv *kv)
     struct watches *all = &kv->watches;
 
     CHECK(all->n == 0);
+    CHECK(all->mark_bytes == 0);
     spots_close(&all->spots);
     ring_close(&all->ring);
     gather_close(&all->gather);

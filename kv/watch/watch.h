@@ -21,6 +21,7 @@
 #include "base/slice.h"
 
 struct kv;
+struct watch_marks;
 struct watch_spot;
 
 /*   WAITING --an event--> PENDING --it left the ring--> BEHIND --caught up--> WAITING
@@ -53,7 +54,8 @@ struct watch {
     uint8_t flags;
     bool future;      /* was made before its first revision was there */
     bool has_backlog; /* BEHIND: too far for a short read */
-    uint8_t n_walks;  /* BEHIND: pulls that scan rows without searching the index first */
+    uint32_t n_walks; /* BEHIND: pulls that scan rows without searching the index first */
+    struct watch_marks *marks; /* BEHIND: its rows, if many keys have changed; or NULL */
 };
 
 struct watch_options {
@@ -109,6 +111,9 @@ enum watch_news watch_pull(struct kv *kv, struct watch *watch, struct watch_batc
 /* Limits the bytes that the next pulls gather from the history. */
 void watch_set_batch_max(struct kv *kv, size_t bytes);
 
+/* The memory for the bitmaps of all watches (watch_marks.h); initially none. */
+void watch_set_mark_bytes(struct kv *kv, size_t bytes);
+
 /* Watches that are behind wait for the disk: to pull them now brings nothing. A turn
  * begins when that is there. */
 bool watch_awaits_disk(const struct kv *kv);
@@ -143,6 +148,9 @@ uint8_t *watch_write_event(const struct watch_event *event, uint8_t *to); /* its
 
 /* For tests: another size of the ring, from when it is opened next. */
 void watch_set_ring(struct kv *kv, size_t bytes);
+
+/* For tests: lowers the number of changed keys above which a watch uses a bitmap. */
+void watch_set_merged_keys(struct kv *kv, size_t n);
 
 struct watch_stats {
     size_t watches;

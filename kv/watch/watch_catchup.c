@@ -1,11 +1,12 @@
 /* Watches that are behind: reading the history until they meet the present.
  *
  * Happy path: rows follow from where the watch stopped. If few keys of its range have
- * changed, the index lists their versions, which are merged in the order of their rows;
- * otherwise all rows are walked. Both give the same events, and either can continue where
- * the other stopped. What lies in the range is encoded and gathered until the batch is
- * full or the turn's rows are used up; the watch moves behind the last whole revision. At
- * the last row of all it waits for news like any other.
+ * changed, the index lists their versions, which are merged in the order of their rows.
+ * If many have, their rows are first marked in a bitmap (watch_marks.h). Without memory
+ * for that, or where it costs less, all rows are walked. All three give the same events,
+ * and each can continue where another stopped. What lies in the range is encoded and
+ * gathered until the batch is full or the turn's rows are used up; the watch moves behind
+ * the last whole revision. At the last row of all it waits for news like any other.
  *
  * A watch first tries a short read, which delivers all that it has missed or nothing.
  * Short reads have their own budget and memory, so that a watch which has missed little,
@@ -14,19 +15,23 @@
  * A revision that is longer than the turn's rows stays gathered (reading.watch), and the
  * next pull goes on with it. What can fail: compaction has passed the watch; SQLite,
  * which is fatal. */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "kv/kv_private.h"
 #include "kv/sqlite/history.h"
 #include "kv/watch/watch_encode.h"
+#include "kv/watch/watch_marks.h"
 
 /* What ended the reading of a pull. */
 enum stop { STOP_END, STOP_FULL, STOP_BUDGET, STOP_TOO_LARGE, STOP_FAILED };
 
 #define MERGED_KEYS      1024 /* at most, because each pull visits all of them */
 #define WALKS_PER_SEARCH 16   /* pulls that walk after a search was in vain */
-#define EXAMINED_PER_ROW 32   /* slots of the index that cost as much as reading a row */
+#define WINDOW_FACTOR    4    /* times MERGED_KEYS: fewer rows are walked, not marked */
 #define BYTES_PER_ROW    (LIMIT_WATCH_ROW_BYTES / LIMIT_WATCH_ROWS)
 #define SHORT_ROWS       32
 #define SHORT_BYTES      (SHORT_ROWS * BYTES_PER_ROW)
@@ -38,7 +43,7 @@ static void charge(size_t *left, size_t n)
 
 static size_t cost_in_rows(const struct index_search *search)
 {
-    return 1 + search->n_examined / EXAMINED_PER_ROW;
+    return 1 + search->n_examined / WATCH_SLOTS_PER_ROW;
 }
 
 /* ---- rows ---- */
@@ -184,7 +189,7 @@ static enum stop merge_keys(struct kv *kv, struct watch_reading *r,
     return n == 0 ? STOP_END : STOP_BUDGET;
 }
 
-/* ---- many changed keys: by walking over all rows ---- */
+/* ---- without the index: by walking over all rows ---- */
 
 static bool wants_row(const struct watch *watch, const struct row *head)
 {
@@ -194,23 +199,33 @@ static bool wants_row(const struct watch *watch, const struct row *head)
            !watch_drops(watch, head->number == 0);
 }
 
-static enum stop walk_rows(struct kv *kv, const struct watch *watch)
+/* Finds the row after which a new watch begins. False: the search was deferred. */
+static bool find_start(struct kv *kv, struct watch_reading *r, const struct watch *watch)
+{
+    if (r->seq == 0) {
+        int64_t before = history_before(kv, watch->next);
+
+        if (cold_has_deferred(kv)) {
+            return false;
+        }
+        r->seq = r->whole_seq = before;
+    }
+    return true;
+}
+
+static enum stop walk_rows(struct kv *kv, const struct watch *watch, size_t rows_max)
 {
     struct watch_reading *r = &kv->watches.reading;
     enum stop stop = STOP_END;
     struct history_cursor cursor;
     struct row row;
 
-    if (r->seq == 0) {
-        int64_t before = history_before(kv, watch->next);
-
-        if (cold_has_deferred(kv)) {
-            return STOP_BUDGET;
-        }
-        r->seq = r->whole_seq = before;
+    if (!find_start(kv, r, watch)) {
+        return STOP_BUDGET;
     }
     cursor = history_follow(kv, r->seq, false);
-    while (stop == STOP_END && !is_used_up(r) && history_next(&cursor, &row)) {
+    while (stop == STOP_END && !is_used_up(r) && rows_max-- > 0 &&
+           history_next(&cursor, &row)) {
         stop = visit_row(kv, r, watch, &row, wants_row(watch, &row));
     }
     history_end(&cursor);
@@ -218,6 +233,68 @@ static enum stop walk_rows(struct kv *kv, const struct watch *watch)
         return STOP_FAILED;
     }
     return stop == STOP_END && !cursor.at_end ? STOP_BUDGET : stop;
+}
+
+/* ---- many changed keys: by marking their rows ---- */
+
+/* Compaction removes a row of the compact revision if that revision changed the key
+ * again. Any other missing row is damage. */
+static enum stop visit_marked(struct kv *kv, struct watch_reading *r,
+                              const struct watch *watch, int64_t seq)
+{
+    bool may_be_gone = i64_max(watch->next, r->rev) <= kv->meta.compact_revision;
+    struct row row;
+
+    if (history_read_at(kv, seq, may_be_gone, &row)) {
+        if (!wants_row(watch, &row)) {
+            kv_fail_damaged(
+                kv,
+                "row %" PRId64
+                " of the history does not match the key index; re-seed this member",
+                seq);
+            return STOP_FAILED;
+        }
+        if (batch_ends(kv, r, row.rev)) {
+            return STOP_FULL;
+        }
+        if (!take_row(kv, r, watch, &row)) {
+            return STOP_TOO_LARGE;
+        }
+    }
+    if (kv->dead || cold_has_deferred(kv)) {
+        return kv->dead ? STOP_FAILED : STOP_BUDGET;
+    }
+    r->seq = seq;
+    charge(&r->rows_left, 1);
+    return STOP_END;
+}
+
+static enum stop follow_marks(struct kv *kv, struct watch_reading *r, struct watch *watch)
+{
+    const struct watch_marks *marks = watch->marks;
+    enum stop stop = STOP_END;
+
+    while (marks->state == WATCH_MARKS_FILLING && !is_used_up(r)) {
+        charge(&r->rows_left, watch_marks_fill(kv, watch));
+    }
+    if (marks->state == WATCH_MARKS_ABANDONED) {
+        watch->n_walks = WALKS_PER_SEARCH +
+                         (uint32_t)((marks->last - marks->after) / LIMIT_WATCH_ROWS);
+        watch_marks_drop(kv, watch);
+        return STOP_BUDGET;
+    }
+    while (stop == STOP_END && !is_used_up(r)) {
+        int64_t seq = watch_marks_next(marks, r->seq);
+
+        if (seq == 0) {
+            /* The row after the window shows whether the last revision is complete. */
+            RARE_PATH_IF(marks->last < kv->meta.seq, "a watch reads past its bitmap");
+            r->seq = marks->last;
+            return walk_rows(kv, watch, 1);
+        }
+        stop = visit_marked(kv, r, watch, seq);
+    }
+    return stop == STOP_END ? STOP_BUDGET : stop;
 }
 
 /* ---- a pull ---- */
@@ -237,16 +314,26 @@ static enum stop read_backlog(struct kv *kv, struct watch *watch)
 {
     struct watch_reading *r = &kv->watches.reading;
     const struct key *keys[MERGED_KEYS];
-    struct index_search search = {.rev = watch->next, .max = MERGED_KEYS, .keys = keys};
+    size_t max = kv->watches.merged_keys != 0 ? kv->watches.merged_keys : MERGED_KEYS;
+    struct index_search search = {.rev = watch->next, .max = max, .keys = keys};
     enum stop stop;
 
-    if (watch->n_walks == 0 &&
-        !index_find_changed(&kv->index, &watch->spot->span, &search)) {
-        watch->n_walks = WALKS_PER_SEARCH;
+    if (watch->marks != NULL && !watch_marks_cover(kv, watch->marks, r->seq)) {
+        watch_marks_drop(kv, watch);
     }
-    if (watch->n_walks > 0) {
+    if (watch->marks == NULL && watch->n_walks == 0 &&
+        !index_find_changed(&kv->index, &watch->spot->span, &search)) {
+        if (!find_start(kv, r, watch)) {
+            return STOP_BUDGET;
+        }
+        watch->marks = watch_marks_new(kv, r->seq, WINDOW_FACTOR * max);
+        watch->n_walks = watch->marks == NULL ? WALKS_PER_SEARCH : 0;
+    }
+    if (watch->marks != NULL) {
+        stop = follow_marks(kv, r, watch);
+    } else if (watch->n_walks > 0) {
         watch->n_walks--;
-        stop = walk_rows(kv, watch);
+        stop = walk_rows(kv, watch, SIZE_MAX);
     } else {
         int64_t from = r->seq;
 
@@ -276,6 +363,7 @@ static enum watch_news caught_up(struct kv *kv, struct watch_reading *r,
     watch->next = kv->meta.revision + 1;
     watch->has_backlog = false;
     watch->n_walks = 0;
+    watch_marks_drop(kv, watch);
     watch_move(kv, watch, WATCH_WAITING);
     *out = gather_batch(&r->gather, kv->meta.revision);
     out->blocks = &r->blocks;
@@ -393,6 +481,17 @@ enum watch_news watch_catch_up(struct kv *kv, struct watch *watch,
 void watch_set_batch_max(struct kv *kv, size_t bytes)
 {
     kv->watches.batch_max = bytes;
+}
+
+void watch_set_mark_bytes(struct kv *kv, size_t bytes)
+{
+    kv->watches.mark_bytes_max = bytes;
+}
+
+void watch_set_merged_keys(struct kv *kv, size_t n)
+{
+    CHECK(n <= MERGED_KEYS);
+    kv->watches.merged_keys = n;
 }
 
 bool watch_awaits_disk(const struct kv *kv)

@@ -39,6 +39,9 @@ struct watches {
     struct watch_reading reading;    /* of backlogs */
     struct watch_reading short_read; /* has a budget per pull, and is never unfinished */
     size_t short_rows_left;          /* for all short reads of this turn */
+    size_t merged_keys;              /* see watch_set_merged_keys; 0: the default */
+    size_t mark_bytes;               /* in the bitmaps of all watches */
+    size_t mark_bytes_max;
 };
 
 /* A key changes: told of each row that was appended, before the index knows of it. */

@@ -26,10 +26,12 @@ struct reply_budget reply_budget_of(const struct config *config, uint64_t index_
     uint64_t quarter = config->response_memory_bytes;
     uint64_t limit = quarter == 0 || quarter > NO_LIMIT ? UINT64_MAX : 4 * quarter;
     uint64_t pool = clamp(limit / POOL_PART, POOL_MIN, LIMIT_CLIENT_UNSENT);
+    uint64_t spare = pool / SPARE_PART;
     uint64_t left =
-        rest_of(limit, index_bytes + config->read_cache_bytes + pool + pool / SPARE_PART);
+        rest_of(limit, index_bytes + config->read_cache_bytes + pool + 2 * spare);
     uint64_t one = u64_min(limit / 4, LIMIT_RESPONSE_BYTES);
-    struct reply_budget budget = {.pool = pool, .read_ahead = pool / SPARE_PART};
+    struct reply_budget budget = {
+        .pool = pool, .read_ahead = spare, .watch_marks = spare};
 
     budget.response = config_response_max(config);
     /* A watcher cannot ask for less, so --max-response-bytes does not lower this. */

@@ -12,6 +12,7 @@ struct config;
 struct reply_budget {
     size_t pool;        /* unsent replies of all clients (wire/pool.h) */
     size_t read_ahead;  /* of all listings (kv/listing.h) */
+    size_t watch_marks; /* of all watches that catch up (kv/watch/watch_marks.h) */
     size_t response;    /* one response that is built in memory */
     size_t events;      /* one watch response; at least the previous one */
     size_t beyond_pool; /* all oversized replies and large watch responses; likewise */

@@ -1,4 +1,4 @@
-/* Catching up: its two ways of finding rows agree, and its cost follows the events. */
+/* Catching up: its three ways of finding rows agree, and its cost follows the events. */
 /* STAGE = 2 */
 #include <time.h>
 
@@ -138,7 +138,8 @@ static clock_t replay_time(int64_t start)
     return clock() - began;
 }
 
-Test(watch_catchup, prev_kv_of_a_deleted_key_costs_as_much_as_of_a_live_one, .timeout = 300)
+Test(watch_catchup, prev_kv_of_a_deleted_key_costs_as_much_as_of_a_live_one,
+     .timeout = 300)
 {
     clock_t live;
 
@@ -155,7 +156,7 @@ Test(watch_catchup, prev_kv_of_a_deleted_key_costs_as_much_as_of_a_live_one, .ti
 
 /* ---- at random ---- */
 
-enum way { WAY_WALK, WAY_MERGE, WAY_ANY, WAY_NWAYS };
+enum way { WAY_WALK, WAY_MERGE, WAY_MARKS, WAY_ANY, WAY_NWAYS };
 
 static void write_history(void)
 {
@@ -194,6 +195,8 @@ static void pull_by(struct spy *spy, enum way way)
     } else if (watch_unfinished(s.fx.kv) == NULL) {
         watch->has_backlog = false;
     }
+    watch_set_merged_keys(s.fx.kv, way == WAY_MARKS ? 1 : way == WAY_ANY ? draw(3) : 0);
+    watch_set_mark_bytes(s.fx.kv, 64 + draw(64));
     fixture_work(&s.fx);
     watch_begin_turn(s.fx.kv);
     s.fx.kv->watches.reading.rows_left = 1 + draw(draw(4) == 0 ? 200 : 8);
@@ -228,7 +231,7 @@ static size_t compare_ways(void)
     return spies[WAY_WALK].n_told;
 }
 
-Test(watch_catchup, merging_and_walking_give_the_same_events, .timeout = 300)
+Test(watch_catchup, merging_marking_and_walking_give_the_same_events, .timeout = 300)
 {
     size_t n_events = 0;
 

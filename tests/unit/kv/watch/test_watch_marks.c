@@ -6,11 +6,13 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "kv/rewrite.h"
+#include "kv/watch/watch_marks.h"
 #include "tests/unit/kv/copying.h"
 #include "tests/unit/kv/watching.h"
 
 #define N_SPIES 4
 
+static size_t n_pulls_with[WATCH_MARKS_ABANDONED]; /* by the state of the marks */
 static char next_path[sizeof(s.fx.path)];
 
 static void drop_line(void *owner, const char *line)
@@ -21,6 +23,7 @@ static void open_store(void)
 {
     log_redirect(drop_line, NULL);
     seen_open();
+    watch_set_mark_bytes(s.fx.kv, MIB);
 }
 
 TestSuite(watch_marks, .init = open_store, .fini = seen_close, .timeout = 300);
@@ -70,6 +73,7 @@ static void write_history(void)
     for (int i = 0; i < N_KEYS / 40; i++) {
         write_txn(i * 7 * 40 % N_KEYS, 40, true);
         write_randomly();
+        write_unrelated(10);
     }
 }
 
@@ -169,6 +173,10 @@ static void pull_randomly(struct spy *spy)
     watch_set_batch_max(s.fx.kv, s.is_short_of_memory ? KIB + draw(4000) : 0);
     spy_pull(spy);
     s.fx.kv->cold_every = 0;
+    cr_assert_leq(s.fx.kv->watches.mark_bytes, s.fx.kv->watches.mark_bytes_max);
+    if (spy->watch.marks != NULL) {
+        n_pulls_with[spy->watch.marks->state]++;
+    }
 }
 
 static bool all_are_done(const struct spy *spies)
@@ -227,8 +235,142 @@ Test(watch_marks, events_equal_the_full_history)
 
     draw_seed();
     for (int round = 0; round < 8; round++) {
+        /* Every other round has short windows, and too little memory for all watches. */
+        watch_set_mark_bytes(s.fx.kv, round % 2 == 0 ? MIB : 150 + draw(400));
+        watch_set_merged_keys(s.fx.kv, round % 2 == 0 ? 0 : 10 + draw(200));
         n_events += compare_round();
     }
     cr_assert_gt(n_events, 8 * N_KEYS);
+    cr_assert_gt(n_pulls_with[WATCH_MARKS_FILLING], 0);
+    cr_assert_gt(n_pulls_with[WATCH_MARKS_COMPLETE], 0);
     cr_assert_eq(s.fx.n_fatal, 0, "%s", s.fx.fatal);
+}
+
+/* ---- single cases ---- */
+
+/* Returns the number of turns that a watch of all keys takes. */
+static int catch_up(void)
+{
+    struct spy spy;
+    int turns = 0;
+
+    spy_open(&spy, 0, N_KEYS, 2, 0);
+    do {
+        watch_begin_turn(s.fx.kv);
+        cr_assert_lt(turns++, 1000);
+    } while (spy_pull(&spy));
+    cr_assert_eq(spy.n_told, s.n);
+    cr_assert_eq(s.fx.kv->watches.mark_bytes, 0);
+    spy_close(&spy);
+    return turns;
+}
+
+/* Pulls until the bitmap is complete, but reads no row. Returns the number of turns. */
+static int open_and_mark(struct spy *spy)
+{
+    int turns = 0;
+
+    spy_open(spy, 0, N_KEYS, 2, 0);
+    do {
+        watch_begin_turn(s.fx.kv);
+        s.fx.kv->watches.reading.rows_left = 1;
+        spy_pull(spy);
+        cr_assert_not_null(spy->watch.marks);
+        cr_assert_lt(turns++, 1000);
+    } while (spy->watch.marks->state == WATCH_MARKS_FILLING);
+    return turns;
+}
+
+static void write_all_twice(void)
+{
+    write_txn(0, N_KEYS, true);
+    write_txn(0, N_KEYS, false);
+}
+
+Test(watch_marks, unrelated_rows_are_read_only_without_memory)
+{
+    for (int first = 0; first < N_KEYS; first += 100) {
+        write_txn(first, 100, false);
+        write_unrelated(1500);
+    }
+
+    cr_expect_leq(catch_up(), 4);
+    watch_set_mark_bytes(s.fx.kv, 8 * KIB); /* several windows */
+    cr_expect_leq(catch_up(), 6);
+    watch_set_mark_bytes(s.fx.kv, 0);
+    cr_expect_gt(catch_up(), 16);
+}
+
+Test(watch_marks, the_versions_of_one_key_are_marked_over_several_turns)
+{
+    struct spy spy;
+
+    s.fx.keeps_tail = true;
+    watch_set_merged_keys(s.fx.kv, 1);
+    for (int i = 0; i < 2500; i++) {
+        write_put(i % 100 != 0);
+    }
+
+    cr_assert_eq(open_and_mark(&spy), 3);
+    spy_drain(&spy);
+    spy_close(&spy);
+}
+
+Test(watch_marks, compaction_may_remove_a_marked_row_of_its_own_revision)
+{
+    struct spy spy;
+
+    write_all_twice();
+    open_and_mark(&spy);
+
+    compact_fully(&s.fx, 2);
+    spy_drain(&spy);
+
+    cr_assert_eq(spy.n_told, s.n - 2);
+    spy_close(&spy);
+}
+
+Test(watch_marks, any_other_missing_row_is_damage)
+{
+    struct spy spy;
+    struct db db;
+
+    write_all_twice();
+    fixture_write(&s.fx);
+    cr_assert_eq(db_open(&db, s.fx.path, s.fx.env.disk->sqlite_vfs, NULL), 0);
+    cr_assert_eq(db_exec(&db, "DELETE FROM history WHERE seq = 7", "delete", NULL), 0);
+    db_close(&db);
+    open_and_mark(&spy);
+
+    watch_begin_turn(s.fx.kv);
+    spy_pull(&spy);
+
+    cr_assert_eq(s.fx.n_fatal, 1);
+    cr_assert_eq(spy.n_told, 0);
+    spy_close(&spy);
+}
+
+static void write_another_history(void)
+{
+    s.n = 0;
+    memset(s.pairs, 0, sizeof(s.pairs));
+    write_unrelated(100);
+    write_all_twice();
+}
+
+Test(watch_marks, marks_of_a_diverged_state_are_discarded)
+{
+    struct kv *copy;
+    struct spy spy;
+
+    remove_keys(&s.fx, "none", NULL);
+    copy = copy_store();
+    write_all_twice();
+    open_and_mark(&spy);
+
+    install_snapshot(copy, write_another_history);
+    spy_drain(&spy);
+
+    cr_assert_eq(spy.n_told, s.n);
+    spy_close(&spy);
 }

@@ -20,7 +20,7 @@ static uint64_t total_of(const struct config *config, uint64_t index_bytes)
     cr_expect_leq(budget.response, budget.events);
     cr_expect_leq(budget.events, budget.beyond_pool, "one response never waits forever");
     return index_bytes + config->read_cache_bytes + budget.pool + budget.read_ahead +
-           budget.beyond_pool;
+           budget.watch_marks + budget.beyond_pool;
 }
 
 Test(reply_budget, without_a_limit_each_budget_has_its_maximum)
