@@ -316,6 +316,54 @@ Test(watch_marks, the_versions_of_one_key_are_marked_over_several_turns)
     spy_close(&spy);
 }
 
+Test(watch_marks, stalled_watches_neither_exceed_the_memory_nor_block_another)
+{
+    struct spy spies[10];
+
+    write_txn(0, 10, false);
+    write_all_twice();
+    watch_set_mark_bytes(s.fx.kv, 2 * KIB);
+    for (size_t i = 0; i < ARRAY_LEN(spies); i++) {
+        spy_open(&spies[i], 0, N_KEYS, 2, 0);
+        watch_begin_turn(s.fx.kv);
+        spy_pull(&spies[i]);
+        cr_assert_leq(s.fx.kv->watches.mark_bytes, 2 * KIB);
+    }
+    cr_assert_not_null(spies[0].watch.marks);
+    cr_assert_null(spies[9].watch.marks);
+    cr_assert_null(watch_marks_new(s.fx.kv, 0, 4096));
+
+    spy_drain(&spies[9]);
+
+    cr_assert_eq(spies[9].n_told, s.n);
+    for (size_t i = 0; i < ARRAY_LEN(spies); i++) {
+        spy_close(&spies[i]);
+    }
+}
+
+Test(watch_marks, a_discarded_revision_is_read_again_from_an_earlier_window)
+{
+    struct spy spy;
+
+    write_all_twice();
+    watch_set_merged_keys(s.fx.kv, 100);
+    watch_set_mark_bytes(s.fx.kv, 500);
+    watch_set_batch_max(s.fx.kv, 20 * KIB);
+    s.is_short_of_memory = true;
+    open_and_mark(&spy);
+    while (s.n_too_large == 0) {
+        watch_begin_turn(s.fx.kv);
+        cr_assert(spy_pull(&spy));
+    }
+    cr_assert_gt(spy.watch.marks->after, 0);
+
+    watch_set_batch_max(s.fx.kv, 0);
+    spy_drain(&spy);
+
+    cr_assert_eq(spy.n_told, s.n);
+    spy_close(&spy);
+}
+
 Test(watch_marks, compaction_may_remove_a_marked_row_of_its_own_revision)
 {
     struct spy spy;
