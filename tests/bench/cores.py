@@ -64,12 +64,12 @@ def combined(results: list[Result]) -> Result:
     return whole
 
 
-def generator_options(mode: str, arguments: Namespace) -> list[list[str]]:
+def generator_options(mode: str, connections: int, arguments: Namespace) -> list[list[str]]:
     """A generator has one thread, so gets and puts use one on each CPU of --load-cpus."""
     if mode not in ("range", "put"):
         return [[]]
     count = min(len(os.sched_getaffinity(0)), GENERATORS_MAX) if arguments.load_cpus else 1
-    return [["--connections", str((CONNECTIONS + number) // count), "--seed", str(number + 1)]
+    return [["--connections", str((connections + number) // count), "--seed", str(number + 1)]
             for number in range(count)]
 
 
@@ -77,26 +77,35 @@ def sizes(arguments: Namespace) -> list[str]:
     return ["--keys", str(arguments.keys), "--value-size", str(arguments.value_size)]
 
 
-def loop_cpu(target: float, mode: str, *options: str) -> Run:
+def loop_cpu(target: float, mode: str, *options: str, connections: int = CONNECTIONS) -> Run:
     def run(system: str, members: list[Member], arguments: Namespace) -> Result:
         leader = leader_of(members)
         before: list[Counter[str]] = []
+
+        def counters() -> Counter[str]:
+            used = cpu_us(leader)
+            if system == "kvd" and mode == "range":
+                used["rounds"] = int(leader.metric("kvd_read_rounds_total"))
+            return used
+
         common = timing(arguments) + sizes(arguments) * (mode != "kubernetes") + list(options)
         loads = [Load([leader], mode, common + own, members,
-                      measuring=lambda: before.append(cpu_us(leader)))
-                 for own in generator_options(mode, arguments)]
+                      measuring=lambda: before.append(counters()))
+                 for own in generator_options(mode, connections, arguments)]
         with concurrent.futures.ThreadPoolExecutor(len(loads)) as pool:
             result = combined(list(pool.map(Load.result, loads)))
         if mode == "kubernetes":
             result["errors"] += result["events"] < WATCHED_SHARE * result["writes"]
         if system == "kvd" and not result["errors"]:
-            used, done = cpu_us(leader) - before[0], result["done"]
+            used, done = counters() - before[0], result["done"]
             result["figures"] = {
                 "loop CPU, us (target: %.2f)" % target: used["loop"] / done,
                 "I/O threads' CPU, us": used["io"] / done,
                 "leader's total CPU, us": used["all"] / done,
                 "measured rate, each/s": result["per_second"],
                 "calculated ceiling, each/s": done * 1e6 / used["loop"]}
+            if mode == "range":
+                result["figures"]["reads per ReadIndex round"] = done / used["rounds"]
         return result
     return run
 
@@ -165,6 +174,7 @@ def workloads() -> Iterator[tuple[str, Run, dict[str, Any]]]:
             rows = (
                 ("lone get, TLS", lone_client("range")),
                 ("get, TLS", loop_cpu(0.33, "range")),
+                ("get, 256, TLS", loop_cpu(0.33, "range", connections=256)),
                 ("Kubernetes mix, TLS", loop_cpu(0.5, "kubernetes")),
                 ("watch fan-out, TLS", loop_cpu(
                     0.5, "watch", "--watchers", "1000", "--keys", "1", "--connections",

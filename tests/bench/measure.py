@@ -25,6 +25,10 @@ class Unsupported(Exception):
     """The server lacks what a workload measures."""
 
 
+def ratio(ours, theirs):
+    return "%.2f" % (ours / theirs) if theirs else "-"
+
+
 # ---- the machine ------------------------------------------------------------------------
 
 

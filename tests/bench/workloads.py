@@ -14,6 +14,7 @@ from tests.bench.backups import back_up
 from tests.bench.changing import changing, replace_seconds
 from tests.bench.endurance import full_load
 from tests.bench.failover import hand_over, kill, leader_changes
+from tests.bench.growth import GROWTH
 from tests.bench.handshakes import handshakes
 from tests.bench.held_locks import HELD_LOCKS
 from tests.bench.measure import Load
@@ -338,6 +339,7 @@ WORKLOADS = (
     Workload("idle watchers, put 64 x 4", idle_watchers, fresh=True),
     *(Workload("resume: " + name, run, fresh=True, cluster="resume")
       for name, run in RESUMED_WATCHES),
+    *(Workload("growth: " + name, run, alone=True, **more) for name, run, more in GROWTH),
     Workload("leases granted, 64 x 16", many_leases, fresh=True),
     Workload("leases that end at once", expiry, fresh=True),
     Workload("kill the leader", leader_changes(kill), fresh=True),
