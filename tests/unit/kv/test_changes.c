@@ -435,7 +435,7 @@ static void compare_pages(int from, int to, int64_t rev, bool current)
     cr_assert_eq(res->next, 0);
 }
 
-Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 120)
+Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 60)
 {
     draw_seed();
     fill();
