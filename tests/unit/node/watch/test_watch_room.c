@@ -1,6 +1,7 @@
 /* Watch streams of a whole member that is short of response memory. */
 #include "node/watch/watch_room.h"
 
+#include "kv/kv_private.h"
 #include "node/rpc/reply_budget.h"
 #include "tests/unit/node/watches.h"
 
@@ -120,4 +121,9 @@ Test(watch_room, a_stream_stops_waiting_when_that_watcher_is_canceled)
 
     cr_assert(next_heard()->canceled);
     expect_revision(small, 3);
+}
+
+Test(watch_room, bitmaps_have_their_own_budget)
+{
+    cr_assert_eq(members[1].node->kv->watches.mark_bytes_max, 16 * MIB);
 }
