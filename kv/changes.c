@@ -37,7 +37,8 @@ struct gathered {
 struct search {
     int64_t after; /* the window is (after, last] */
     int64_t last;
-    int64_t seq; /* of the last row that was read */
+    int64_t seq;    /* of the last row that was read */
+    bool abandoned; /* so the walk must finish */
     struct gathered found;
 };
 
@@ -137,7 +138,7 @@ static void begin_walk(struct changes *changes)
     changes->compacted = kv->meta.compact_revision;
     changes->next = changes->span.from;
     changes->walked = (struct gathered){.rows = changes->walked.rows};
-    changes->search.found = (struct gathered){.rows = changes->search.found.rows};
+    changes->search = (struct search){.found.rows = changes->search.found.rows};
     open_window(&changes->search, i64_min(changes->before - 1, kv->meta.seq),
                 SEARCH_ROWS);
     changes->searches_next = false;
@@ -163,23 +164,27 @@ static void walk(struct changes *changes)
     finish_with(changes, &changes->walked);
 }
 
-/* Whether gather_key would gather this row. */
-static bool is_wanted(const struct changes *changes, const struct row *row)
+/* Gathers the row if gather_key would. Its checksum is not verified, so only the index
+ * decides. Returns false if the index lacks the row: it is compacted or damaged. */
+static bool gather_row(struct changes *changes, const struct row *row)
 {
-    const struct key *key;
+    const struct key *key = index_find(&changes->base.kv->index, row->key);
+    struct key_change later;
 
-    if (row->rev > changes->rev || slice_cmp(row->key, changes->span.from) < 0 ||
+    if (key == NULL ||
+        key_row_before(key, row->seq + 1, changes->compacted) != row->seq) {
+        return false;
+    }
+    if (slice_cmp(row->key, changes->span.from) < 0 ||
         span_ends_before(&changes->span, row->key)) {
-        return false;
+        return true;
     }
-    key = index_find(&changes->base.kv->index, row->key);
-    if (key == NULL) {
-        return false;
+    if (changes->req->current ? current_row(changes, key) == row->seq
+                              : !key_change_after(key, changes->rev + 1, 0, &later) ||
+                                    later.seq > row->seq) {
+        gather(&changes->search.found, changes->max, row->seq);
     }
-    if (changes->req->current) {
-        return current_row(changes, key) == row->seq;
-    }
-    return key_row_before(key, row->seq + 1, changes->compacted) == row->seq;
+    return true;
 }
 
 /* Does not wait for deferred reads, because the walk needs no disk. */
@@ -195,15 +200,14 @@ static void search_history(struct changes *changes)
         search->found.rows = mem_alloc(GATHERED_MAX * sizeof(search->found.rows[0]));
     }
     cold_begin(kv);
-    while (left-- > 0 && history_next(&cursor, &row) && row.seq <= search->last) {
-        if (is_wanted(changes, &row)) {
-            gather(&search->found, changes->max, row.seq);
-        }
+    while (!search->abandoned && left-- > 0 && history_next(&cursor, &row) &&
+           row.seq <= search->last) {
+        search->abandoned = !gather_row(changes, &row);
     }
     history_end(&cursor);
     (void)cold_end(kv);
     search->seq = cursor.seq;
-    if (search->seq < search->last) {
+    if (search->abandoned || search->seq < search->last) {
         return;
     }
     if (search->found.n > changes->max || search->after == 0) {
@@ -224,7 +228,7 @@ static bool find_rows(struct changes *changes)
     } else {
         walk(changes);
     }
-    changes->searches_next = !changes->searches_next;
+    changes->searches_next = !changes->searches_next && !changes->search.abandoned;
     return changes->result != NULL;
 }
 

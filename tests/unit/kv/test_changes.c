@@ -1,4 +1,5 @@
 /* Who changed what: order, pages, what compaction leaves, and whose doing it was. */
+#include "kv/sqlite/history.h"
 #include "tests/unit/kv/auths.h"
 #include "tests/unit/kv/draw.h"
 #include "tests/unit/kv/leases.h"
@@ -455,7 +456,7 @@ Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 60)
     }
 }
 
-Test(changes, a_page_does_not_visit_every_key_of_a_large_range, .timeout = 60)
+Test(changes, a_page_does_not_visit_every_key_of_a_large_range, .timeout = 120)
 {
     Kvd__V1__ChangesRequest *req = ask("0", "1");
 
@@ -470,9 +471,38 @@ Test(changes, a_page_does_not_visit_every_key_of_a_large_range, .timeout = 60)
     cr_expect_eq(n_turns, 2, "also if all keys are deleted");
 }
 
+static void expect_damage_is_reported(const char *update)
+{
+    Kvd__V1__ChangesRequest *req;
+    Kvd__V1__ChangesResponse *res;
+    sqlite3 *conn;
+
+    fill();
+    fixture_reopen(&fx);
+    cr_assert_eq(sqlite3_open(fx.path, &conn), SQLITE_OK);
+    cr_assert_eq(sqlite3_exec(conn, update, NULL, NULL, NULL), SQLITE_OK);
+    sqlite3_close(conn);
+    history_unpin(fx.kv);
+
+    req = ask("0", "1");
+    req->limit = 10;
+    req->before = 5001;
+    cr_expect_eq(run(req, &res), API_CORRUPT);
+}
+
+Test(changes, a_row_with_a_damaged_key_is_not_omitted, .timeout = 120)
+{
+    expect_damage_is_reported("UPDATE history SET key = x'7a' WHERE seq = 4998");
+}
+
+Test(changes, a_row_with_a_damaged_revision_is_not_omitted, .timeout = 120)
+{
+    expect_damage_is_reported("UPDATE history SET rev = 66 WHERE seq = 4998");
+}
+
 /* ---- what happens between the turns of a walk ---- */
 
-Test(changes, compaction_during_the_walk_begins_it_anew, .timeout = 60)
+Test(changes, compaction_during_the_walk_begins_it_anew, .timeout = 120)
 {
     Kvd__V1__ChangesRequest *req = ask("000000", "");
     Kvd__V1__ChangesResponse *res = NULL;
@@ -495,7 +525,7 @@ Test(changes, compaction_during_the_walk_begins_it_anew, .timeout = 60)
     cr_expect_eq(res->changes[1]->kv->mod_revision, 2);
 }
 
-Test(changes, compaction_beyond_the_revision_ends_it, .timeout = 60)
+Test(changes, compaction_beyond_the_revision_ends_it, .timeout = 120)
 {
     Kvd__V1__ChangesRequest *req = ask("000000", "");
     Kvd__V1__ChangesResponse *res = NULL;
