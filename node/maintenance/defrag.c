@@ -151,6 +151,11 @@ static bool can_postpone(const struct node *node, const struct kv_footprint *siz
            check_space(node, SPARE_FILES * size->file_bytes, NULL) == 0;
 }
 
+static bool is_due(const struct node *node, const struct kv_footprint *size)
+{
+    return is_bloated(&node->defrag, size) && !can_postpone(node, size);
+}
+
 static int check_member(const struct node *node, struct err *err)
 {
     if (node->state == NODE_STOPPING) {
@@ -269,8 +274,7 @@ static bool try_to_begin(struct node *node, const struct kv_footprint *size,
     bool rests =
         now_ms < defrag->rests_ms && (!is_urgent || defrag->succeeded != defrag->n_ended);
     bool wanted = defrag->requested > defrag->n_begun ||
-                  (node->state == NODE_SERVING && !rests && is_bloated(defrag, size) &&
-                   (is_urgent || !can_postpone(node, size)));
+                  (node->state == NODE_SERVING && !rests && is_due(node, size));
     struct err why;
 
     if (wanted && (check_member(node, &why) != 0 ||
@@ -309,7 +313,7 @@ void defrag_turn(struct node *node, uint64_t now_ms)
     struct defrag *defrag = &node->defrag;
     struct snapshot_source *copy = &node->snapshot_install.copy;
     const struct kv_footprint size = kv_footprint(node->kv);
-    bool bloated = is_bloated(defrag, &size);
+    bool bloated = is_due(node, &size);
     bool compacts = may_shrink_soon(node, &size);
     bool copy_waits = (bloated || compacts) && copy->state == COPY_ASKED;
     bool is_coming = true;

@@ -120,7 +120,7 @@ Test(postponed_rewrite, begins_while_the_disk_still_has_space_for_it)
     cr_expect_eq(n_rewrites(), 1);
 }
 
-Test(postponed_rewrite, begins_before_a_snapshot_copies_the_file)
+Test(postponed_rewrite, does_not_delay_a_snapshot)
 {
     struct node *node = members[1].node;
     struct err err;
@@ -128,6 +128,6 @@ Test(postponed_rewrite, begins_before_a_snapshot_copies_the_file)
     cr_assert_eq(snapshot_source_use(&node->snapshot_install.copy, 0, 0, false,
                                      env_mono_ms(node->env), &err),
                  0);
-    cr_expect_eq(n_rewrites(), 1);
-    cr_expect_lt(node->snapshot_install.copy.of.size, 3 * MIB / 2);
+    cr_expect_eq(n_rewrites(), 0);
+    cr_expect_gt(node->snapshot_install.copy.of.size, 0);
 }
