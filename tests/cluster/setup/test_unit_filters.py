@@ -64,6 +64,7 @@ def allowed_calls():
 
 
 class Filters(unittest.TestCase):
+    @unittest.skipIf(os.environ.get("INSTRUMENTED"), "the counters of make coverage add symbols")
     def test_the_imported_system_calls_are_allowed(self):
         imports = set(re.findall(r" U (\w+)", output("nm", "--dynamic", SERVER)))
         calls = imports & expand(["@known"]) - {"syscall"}  # the C library's generic wrapper
