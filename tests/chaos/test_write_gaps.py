@@ -24,7 +24,7 @@ class WriteGaps(unittest.TestCase):
     def setUp(self):
         self.now = 1000.0
         self.enterContext(mock.patch("time.sleep", self.sleep))
-        self.enterContext(mock.patch("pace.PACE.clock", lambda: self.now))
+        self.enterContext(mock.patch("tests.harness.pace.PACE.clock", lambda: self.now))
 
     def sleep(self, seconds):
         self.now += seconds
