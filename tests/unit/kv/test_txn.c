@@ -115,6 +115,31 @@ Test(txn, range_compare_asks_all_keys_that_live)
     cr_expect(holds(compare), "an empty range has no key");
 }
 
+/* Such compares share one read of each value. */
+Test(txn, overlapping_value_compares_all_guard_a_delete)
+{
+    static const char *const keys[] = {"b", "c", "d", "e"};
+    Etcdserverpb__Compare *inner = compare_value(&fx, "c", NOT_EQUAL, "locked");
+    Etcdserverpb__Compare *outer = compare_value(&fx, "b", EQUAL, "done");
+    Etcdserverpb__TxnRequest *req =
+        txn_new(&fx, IF(inner, outer), THEN(op_delete(&fx, "b", "f")), NULL);
+
+    inner->range_end = bytes_of(&fx, "e");
+    outer->range_end = bytes_of(&fx, "f");
+    for (size_t busy = 0; busy <= ARRAY_LEN(keys); busy++) {
+        bool all_done = busy == ARRAY_LEN(keys);
+
+        for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+            put(&fx, keys[i], i == busy ? "busy" : "done");
+        }
+
+        cr_assert_eq(run_txn(&fx, req), API_OK);
+
+        cr_expect_eq(holds(compare_number(&fx, "b", VERSION, EQUAL, 0)), all_done,
+                     "case %zu", busy);
+    }
+}
+
 Test(txn, operand_of_another_target_counts_as_zero)
 {
     Etcdserverpb__Compare *number = compare_number(&fx, "a", VERSION, EQUAL, 2);

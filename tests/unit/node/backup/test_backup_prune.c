@@ -125,6 +125,26 @@ Test(backup_prune, a_former_members_backups_are_pruned_first)
     cr_assert_neq(access(in_folder(FORMER), F_OK), 0);
 }
 
+Test(backup_prune, an_interrupted_pruning_resumes_with_the_archive_that_no_backup_needs)
+{
+    struct backup_folder files;
+    struct backup_coverage coverage;
+    char oldest[200];
+
+    cr_assert_eq(backup_folder_read(&files, in_folder(FORMER), &err), 0);
+    (void)snprintf(oldest, sizeof(oldest), FORMER "/%s", files.states[0].text);
+    backup_folder_close(&files);
+    cr_assert_eq(unlink(in_folder(oldest)), 0);
+
+    prune(1);
+
+    expect_backups(2, 2);
+    backup_coverage_read(&coverage, current, false, 7 * DAY_MS);
+    cr_assert_eq(coverage.n, 1);
+    cr_assert_eq(coverage.periods[0].from_ms, 2 * DAY_MS);
+    cr_assert_eq(coverage.periods[0].to_ms, 6 * DAY_MS);
+}
+
 Test(backup_prune, retention_counts_all_of_the_machines_directories)
 {
     expire(5);
