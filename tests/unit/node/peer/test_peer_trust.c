@@ -139,6 +139,27 @@ Test(managed_peer, a_plaintext_peer_is_refused_and_learns_nothing)
     cr_assert_not_null(strstr(seen, "use https:// peer URLs"));
 }
 
+static void expect_refused_by_first(const char *reason)
+{
+    start_both();
+    cr_assert_eq(sides[1].changes + sides[2].changes, 0);
+    cr_assert_eq(sides[1].pinned, 0);
+    cr_assert_not_null(strstr(seen, reason), "%s", seen);
+}
+
+Test(managed_peer, a_peer_without_a_certificate_is_refused)
+{
+    list_both(1);
+    sides[2].key = NULL;
+    expect_refused_by_first("has no certificate");
+}
+
+Test(managed_peer, a_member_that_lacks_its_listed_key_accepts_no_peer)
+{
+    sides[1].view = (struct trust_view){.lacks_key = true};
+    expect_refused_by_first("lacks its listed key");
+}
+
 Test(managed_peer, an_enrolling_connection_is_no_peer)
 {
     keys[KEY_2].net.enrolling = true;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "node/auth/jws.h"
+#include "tests/unit/node/hung_lane.h"
 #include "tests/unit/node/watches.h"
 
 #define COST 4
@@ -491,6 +492,40 @@ Test(rpc_auth, a_user_sees_itself_and_root_sees_all_users)
     cr_expect_eq(call("Auth/UserList", &list, NULL), GRPC_OK);
 }
 
+static int list_leases(void)
+{
+    Etcdserverpb__LeaseLeasesRequest req = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+
+    return call("Lease/LeaseLeases", &req,
+                &etcdserverpb__lease_leases_response__descriptor);
+}
+
+Test(rpc_auth, a_lease_list_of_several_pages_needs_permission_for_every_lease)
+{
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__PutRequest attach = ETCDSERVERPB__PUT_REQUEST__INIT;
+    const int64_t n = LIMIT_RANGE_WALK + 1;
+
+    grant.ttl = 3600;
+    for (grant.id = 1; grant.id <= n; grant.id++) {
+        cr_assert_eq(call("Lease/LeaseGrant", &grant, NULL), GRPC_OK, "%s", answer_text);
+    }
+    enable();
+    cr_assert_eq(sign_in("alice", "wonder"), GRPC_OK);
+    cr_assert_eq(list_leases(), GRPC_OK, "%s", answer_text);
+    cr_expect_eq(((Etcdserverpb__LeaseLeasesResponse *)answer_reply)->n_leases,
+                 (size_t)n);
+
+    attach.key = (ProtobufCBinaryData){.len = 1, .data = (uint8_t *)"k"};
+    attach.lease = n;
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    cr_assert_eq(call("KV/Put", &attach, NULL), GRPC_OK, "%s", answer_text);
+
+    cr_expect_eq(list_leases(), GRPC_OK, "%s", answer_text);
+    cr_assert_eq(sign_in("alice", "wonder"), GRPC_OK);
+    cr_expect_eq(list_leases(), GRPC_PERMISSION_DENIED);
+}
+
 Test(rpc_auth_three, a_waiting_read_survives_the_password_change_of_another_user)
 {
     Etcdserverpb__RangeRequest req = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -593,6 +628,43 @@ Test(rpc_auth_three, only_root_on_a_privileged_connection_logs_in_without_a_lead
     cr_expect_eq(sign_in("root", "wrong"), GRPC_UNAVAILABLE, "%s", answer_text);
     cr_expect_eq(sign_in("alice", "wonder"), GRPC_UNAVAILABLE, "%s", answer_text);
     cr_expect_eq(sign_in("root", "toor"), GRPC_OK, "%s", answer_text);
+}
+
+/* An isolated member learns of the new password while it compares the old one. */
+Test(rpc_auth_three, a_login_without_a_leader_fails_if_its_password_changes_meanwhile)
+{
+    static struct net_ops ops;
+    Etcdserverpb__AuthenticateRequest req = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    uint32_t leader = leader_number();
+    uint32_t behind = leader % 3 + 1;
+    struct net *net = sim_host_env(members[behind].host)->net;
+
+    ops = *net->ops;
+    ops.peer_is_privileged = is_privileged;
+    net->ops = &ops;
+    enable();
+    connect_to(leader);
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    sim_net_cut(sim_world_net(world), leader, behind, true);
+    sim_net_cut(sim_world_net(world), behind % 3 + 1, behind, true);
+    change_own_password();
+    run_ms(3000);
+
+    connect_to(behind);
+    hang_lane(behind, ENV_LANE_PASSWORDS);
+    req.name = (char *)"root";
+    req.password = (char *)"toor";
+    begin("/etcdserverpb.Auth/Authenticate", &req, NULL, 20000);
+    while (hung.n_jobs == 0 && !answered) {
+        run_ms(10);
+    }
+    sim_net_heal(sim_world_net(world));
+    run_ms(3000);
+    cr_assert_not(answered, "%s", answer_text);
+    resume_lane();
+
+    cr_expect_eq(wait_answer(), GRPC_UNAVAILABLE, "%s", answer_text);
+    cr_expect_eq(sign_in("root", "other"), GRPC_OK, "%s", answer_text);
 }
 
 Test(rpc_auth_three, the_audit_log_names_a_user_whose_call_ends_before_its_check)
