@@ -17,7 +17,7 @@ import time
 import unittest
 
 from tests.harness import cli as kvctl
-from tests.harness.cli import ERROR, CONDITION, INPUT, ARGUMENTS, OK, etcdctl, run
+from tests.harness.cli import ERROR, CONDITION, CONNECTION, INPUT, ARGUMENTS, OK, etcdctl, run
 from tests.harness.cli_background import BASE, LIMIT, Case
 from tests.harness.cli_servers import manual
 from tests.harness.cluster import eventually
@@ -66,6 +66,24 @@ class Leases(Case):
         self.out("lease", "revoke", lease)
         self.assertEqual(running.wait(), CONDITION)
         self.assertIn("expired or revoked.", running.lines[-1])
+
+    def test_keep_alive_retries_without_contact_until_the_lease_must_have_expired(self):
+        lasting, expiring = (
+            self.start("lease", "keep-alive", self.grant(ttl), "--command-timeout", "2s")
+            for ttl in ("15", "4"))
+        eventually("both renew", lambda: lasting.lines and expiring.lines)
+
+        kvctl.server.member.pause()
+        try:
+            self.assertEqual(expiring.wait(), CONNECTION)
+            eventually("a renewal fails", lambda: lasting.errors)
+            renewals = len(lasting.lines)
+        finally:
+            kvctl.server.member.resume()
+
+        self.assertIn("Contact lost; retrying", lasting.errors[0])
+        self.assertTrue(lasting.wait_lines(renewals + 1, LIMIT))
+        self.assertIn("keepalived with TTL(15)", lasting.lines[-1])
 
     @staticmethod
     def stable(result):
@@ -385,6 +403,21 @@ class Locks(Case):
             self.assertEqual(holder.wait(), LOST)
             self.assertIn("stopped", holder.lines)
             self.assertIn("was lost, so the command was stopped", holder.errors[-1])
+
+    def test_a_command_that_succeeds_after_its_lease_has_ended_is_no_success(self):
+        """kvctl is stopped meanwhile, so it cannot stop the command."""
+        holder = self.start("lock", self.name, "--ttl", "600", "--",
+                            *self.script("echo $KVD_LOCK_LEASE; read line"))
+        lease = holder.wait_line("")
+        holder.signal(signal.SIGSTOP)
+        try:
+            self.out("lease", "revoke", lease)
+            holder.say("\n")
+            eventually("the command exits", lambda: not self.alive())
+        finally:
+            holder.signal(signal.SIGCONT)
+
+        self.assertEqual(holder.wait(), LOST)
 
     def test_signals_are_passed_on(self):
         holder = self.start("lock", self.name, "--", *self.script(

@@ -6,7 +6,7 @@ import unittest
 from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of  # imports support
 from tests.compat.versions import released_server
 from tests.harness import report
-from tests.harness.app_cluster import UserApi
+from tests.harness.app_cluster import UserApi, api_of
 from tests.harness.cluster import SERVER
 from tests.harness.managed import run
 
@@ -35,6 +35,22 @@ class UserLeases(unittest.TestCase):
         self.assertIn("can still be renewed", result.stderr)
         self.assertEqual(user("delete", "app").returncode, 0)
         self.assertEqual([one.lease for one in member.client.prefix(b"app/").kvs], [lease])
+
+    def test_deleting_a_user_revokes_only_its_leases_without_locks(self):
+        cluster = self.enterContext(
+            VersionedManagedCluster("old-revoke", size=1, server=released_server()))
+        cluster.start_and_wait().add_writer("app")
+        (member,) = cluster.members
+        with UserApi(member.endpoint, cluster.login("app")) as api, api_of(member) as root:
+            for lease, writer in enumerate((root, api, api, root), 1):
+                writer.call("etcdserverpb.Lease/LeaseGrant", ID=lease, TTL=3600)
+                writer.call("etcdserverpb.KV/Put", key=b"app/key-%d" % lease, lease=lease)
+            api.call("kvd.v1.Lock/Acquire", name=b"app/lock", lease=3, hold="h")
+
+        result = run([kvctl_of(SERVER), "user", "delete", "app"], member.environment)
+
+        self.assertEqual([one.lease for one in member.client.prefix(b"app/key-").kvs], [1, 3, 4])
+        self.assertIn("1 lease of app revoked", result.stderr)
 
 
 if __name__ == "__main__":
