@@ -200,13 +200,18 @@ static void search_history(struct changes *changes)
         search->found.rows = mem_alloc(GATHERED_MAX * sizeof(search->found.rows[0]));
     }
     cold_begin(kv);
-    while (!search->abandoned && left-- > 0 && history_next(&cursor, &row) &&
-           row.seq <= search->last) {
-        search->abandoned = !gather_row(changes, &row);
+    while (!search->abandoned && left-- > 0 && search->seq < search->last &&
+           history_next(&cursor, &row)) {
+        /* Only compaction leaves gaps; the walk reports any other missing row. */
+        bool follows_gap = row.seq != search->seq + 1 && row.rev >= changes->compacted;
+
+        search->abandoned =
+            follows_gap || (row.seq <= search->last && !gather_row(changes, &row));
+        search->seq = row.seq;
     }
     history_end(&cursor);
     (void)cold_end(kv);
-    search->seq = cursor.seq;
+    search->abandoned |= cursor.at_end;
     if (search->abandoned || search->seq < search->last) {
         return;
     }

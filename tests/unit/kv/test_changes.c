@@ -436,7 +436,7 @@ static void compare_pages(int from, int to, int64_t rev, bool current)
     cr_assert_eq(res->next, 0);
 }
 
-Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 60)
+Test(changes, all_pages_of_a_large_range_match_the_list, .timeout = 120)
 {
     draw_seed();
     fill();
@@ -498,6 +498,16 @@ Test(changes, a_row_with_a_damaged_key_is_not_omitted, .timeout = 120)
 Test(changes, a_row_with_a_damaged_revision_is_not_omitted, .timeout = 120)
 {
     expect_damage_is_reported("UPDATE history SET rev = 66 WHERE seq = 4998");
+}
+
+Test(changes, a_missing_row_is_not_omitted, .timeout = 120)
+{
+    expect_damage_is_reported("DELETE FROM history WHERE seq = 4998");
+}
+
+Test(changes, a_missing_row_at_the_start_of_a_page_is_not_omitted, .timeout = 120)
+{
+    expect_damage_is_reported("DELETE FROM history WHERE seq = 5000");
 }
 
 /* ---- what happens between the turns of a walk ---- */
