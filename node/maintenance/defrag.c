@@ -153,7 +153,8 @@ static bool can_postpone(const struct node *node, const struct kv_footprint *siz
 
 static bool is_due(const struct node *node, const struct kv_footprint *size)
 {
-    return is_bloated(&node->defrag, size) && !can_postpone(node, size);
+    return is_bloated(&node->defrag, size) &&
+           (node->defrag.phase == DEFRAG_RUNNING || !can_postpone(node, size));
 }
 
 static int check_member(const struct node *node, struct err *err)

@@ -131,3 +131,22 @@ Test(postponed_rewrite, does_not_delay_a_snapshot)
     cr_expect_eq(n_rewrites(), 0);
     cr_expect_gt(node->snapshot_install.copy.of.size, 0);
 }
+
+Test(postponed_rewrite, precedes_a_snapshot_once_it_has_begun_for_lack_of_space)
+{
+    struct node *node = members[1].node;
+    struct err err;
+
+    for (int ms = 0; node->defrag.phase != DEFRAG_RUNNING; ms++) {
+        cr_assert_lt(ms, 6000);
+        members[1].disk.space =
+            (int64_t)(STATE_SPACE_RESERVE + node->status.segment_bytes + 6 * MIB);
+        run_ms(1);
+    }
+    cr_assert_eq(snapshot_source_use(&node->snapshot_install.copy, 0, 0, false,
+                                     env_mono_ms(node->env), &err),
+                 0);
+    cr_expect_eq(n_rewrites(), 1);
+    cr_expect_gt(node->snapshot_install.copy.of.size, 0);
+    cr_expect_lt(node->snapshot_install.copy.of.size, 3 * MIB / 2);
+}
