@@ -211,6 +211,8 @@ class BackupSpace(unittest.TestCase):
         eventually("it is archived", lambda: archive.reaches(self.backups, revision), 60)
         self.stop()  # empties the write-ahead log, which counts towards the reserve
         self.cluster.start_and_wait()
+        # The member now deletes 10 MiB of its Raft log, which must not add to the free space below.
+        eventually("the Raft log is truncated", lambda: self.free_mib() > 228, 60)
         self.leave_free(72)
         self.await_alert()
         self.assertTrue(archive.reaches(self.backups, revision))
