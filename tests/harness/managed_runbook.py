@@ -40,7 +40,7 @@ def section(page: str, heading: str) -> str:
 
 def console_steps(page: str, heading: str) -> list[tuple[str, str, str]]:
     """The prompts, commands and documented outputs under a heading."""
-    return re.findall(r"^ *(\w+)\$ (.*)\n((?:(?! *\w+\$ |```).+\n)*)",
+    return re.findall(r"^ *(\w+)\$ (.*)\n((?:(?! *\w+\$ | *```).*\n)*)",
                       re.sub(r"\\\n +", "", section(page, heading)), re.MULTILINE)
 
 

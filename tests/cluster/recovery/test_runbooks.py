@@ -36,6 +36,7 @@ class Manual(unittest.TestCase):
         here = pathlib.Path(__file__).parent
         tests = "".join(path.read_text(encoding="utf-8")
                         for path in [*here.glob("test_runbooks*.py"),
+                                     *here.parent.glob("manual/test_*.py"),
                                      here.parent / "setup/test_guide.py"])
         covered = re.findall(r'(?:@covers|\.follow|console_commands)\("([^"]+)",\s+"([^"]+)"',
                              tests)

@@ -7,21 +7,18 @@ prose asks for. The machines are those of tests/operator, so the test needs root
 test_runbooks_backup.py runs the off-site command.
 """
 
-import contextlib
-import os
 import pathlib
 import re
 import subprocess
 import time
 import unittest
 
-from tests.harness import names, report
-from tests.harness.cluster import ROOT, WORK, eventually, is_kvd, reference_etcd
+from tests.harness import manual
+from tests.harness.cluster import ROOT, eventually, reference_etcd
 from tests.harness.managed import SECONDS
-from tests.harness.managed_runbook import console_steps, missing_lines, section
+from tests.harness.managed_runbook import console_steps, missing_lines
 from tests.harness.process import Running
-from tests.operator.machines import (  # after support, which sets the import path
-    BACKUPS, CONFIG, HOME, Site)
+from tests.operator.machines import BACKUPS
 
 STAGE = 2
 NEEDS = ["servers"]
@@ -58,51 +55,8 @@ class Pages(unittest.TestCase):
                           if re.search(frozen, pathlib.Path(path).read_text("utf-8"))], [])
 
 
-@unittest.skipUnless(is_kvd() and os.geteuid() == 0 and names.is_isolated(),
-                     "needs kvd, root and namespaces")
-class Guide(unittest.TestCase):
-    def setUp(self):
-        assert names.INSIDE in os.environ, "run this file as a program"
-        logs = os.path.join(WORK, "guide")
-        os.makedirs(logs, exist_ok=True)
-        self.site = self.enterContext(contextlib.closing(Site(logs)))
-        self.machines = {prompt: self.site.new_machine(backup_disk=True) for prompt in PROMPTS}
-        self.tokens = []
-        self.time = None
-        self.followed = set()
-
-    def in_shell(self, command):
-        return "sh", "-c", "cd %s && %s" % (HOME, command)
-
-    def must(self, prompt, command):
-        result = self.machines[prompt].run(*self.in_shell(command))
-        self.assertEqual(result.returncode, 0, "%s: %s" % (command, result.stdout))
-        return result.stdout
-
-    def follow(self, page, heading, failing=None):
-        """Runs a section. Only the commands that contain `failing` may and must fail."""
-        self.followed.add((page, heading))
-        printed = []
-        for prompt, command, documented in console_steps(page, heading):
-            if "TOKEN" in command:
-                command = command.replace("TOKEN", self.tokens.pop())
-            if EXAMPLE_TIME in command:
-                command = command.replace(EXAMPLE_TIME, self.time)
-            result = self.machines[prompt].run(*self.in_shell(command))
-            self.assertEqual(result.returncode != 0, failing is not None and failing in command,
-                             "%s: exit code %d\n%s" % (command, result.returncode, result.stdout))
-            self.assertEqual(missing_lines(documented, result.stdout), [],
-                             command + "\n" + result.stdout)
-            if command == "systemctl restart kvd":  # the real unit waits too
-                self.wait_healthy(prompt)
-            self.tokens += re.findall(r"kvdt1_[\w-]+", result.stdout)
-            printed.append(result.stdout)
-        self.assertTrue(printed, "%s has no commands under %s" % (page, heading))
-        return printed
-
-    def wait_healthy(self, prompt):
-        eventually("the cluster is healthy",
-                   lambda: self.must(prompt, "kvctl endpoint health --cluster"), SECONDS, 0.3)
+class Guide(manual.PageTest):
+    PROMPTS = PROMPTS
 
     def pass_second(self):
         """Returns after the present second has ended, with its time."""
@@ -121,29 +75,24 @@ class Guide(unittest.TestCase):
     # ---- the pages ----
 
     def users(self):
+        self.follow("guide/users.md", "Add an administrator")
         self.follow("guide/users.md", "Add a user")
         self.follow("guide/users.md", "Check", failing="/other")
-        token = self.must("m1", "kvctl invite --user root 2>/dev/null").strip()
-        self.must("admin", "kvctl login " + token)
 
     def configuration(self):
-        page, running = "guide/configuration.md", "Run a program with it"
+        page = "guide/configuration.md"
         self.must("admin", "mount -t tmpfs none /srv && mkdir /srv/conf &&"
                            "echo 'port = 8080' >/srv/conf/server.ini")
         self.follow(page, "Publish a release")
 
-        self.followed.add((page, running))
-        (prompt, command, documented), = console_steps(page, running)
-        app = self.machines[prompt]
-        server = app.path(HOME + "/server")
-        server.write_text('#!/bin/sh\ncat "$KVD_RELOAD_DIR/server.ini"; exec sleep 900\n')
-        server.chmod(0o755)
-        with Running(app.entered(*self.in_shell("exec " + command)), app.environment) as host:
+        server = '#!/bin/sh\ncat "$KVD_RELOAD_DIR/server.ini"; exec sleep 900'
+        self.must("app", "mount -t tmpfs none /srv && echo '%s' >/srv/server &&"
+                         "chmod +x /srv/server" % server)
+        self.follow(page, "Run a program with it", before={"release status": lambda: eventually(
+            "the host runs v1", lambda: "1 host" in self.must("admin", "kvctl release status /web"),
+            SECONDS, 0.3)})
+        with self.background.pop() as host:
             host.wait_line("port = 8080", SECONDS)
-            eventually("the host prints its release",
-                       lambda: not missing_lines(documented, "\n".join(host.errors)), SECONDS)
-            eventually("the host has reported", lambda: self.must(
-                "admin", "kvctl get /web.hosts/ --prefix"), SECONDS, 0.3)
             self.must("admin", "echo 'port = 9090' >/srv/conf/server.ini")
             self.follow(page, "Publish a change")
             self.follow(page, "Roll back")
@@ -157,8 +106,7 @@ class Guide(unittest.TestCase):
 
     def monitoring(self):
         page = "guide/monitoring.md"
-        with self.machines["m1"].path(CONFIG).open("a", encoding="utf-8") as config:
-            config.write(section(page, "Serve metrics").split("```yaml\n")[1].split("```")[0])
+        self.configure("m1", page, "Serve metrics")
         self.follow(page, "Serve metrics")
         self.follow(page, "Check")
 
@@ -168,8 +116,8 @@ class Guide(unittest.TestCase):
         self.follow("guide/backups.md", "Test a restore")
         self.follow("guide/backups.md", "Check")
 
-    def disaster(self, heading, failing=None):
-        self.follow("guide/disasters.md", heading, failing)
+    def disaster(self, heading):
+        self.follow("guide/disasters.md", heading)
         self.must("admin", "kvctl cert renew")
         self.assertEqual(self.follow("guide/disasters.md", "Check")[0].count("is healthy"), 3)
         self.assertEqual(self.must("app", "kvctl get /app/changed --print-value-only"), "good\n")
@@ -177,7 +125,7 @@ class Guide(unittest.TestCase):
     def disasters(self):
         m1, m2, m3, m4 = (self.machines[name] for name in PROMPTS[:4])
         self.must("app", "kvctl put /app/changed good")
-        self.time = self.pass_second()
+        self.examples[EXAMPLE_TIME] = self.pass_second()
         self.must("app", "kvctl put /app/changed bad && kvctl del /app/mode")
         self.disaster("Recover keys")
 
@@ -197,7 +145,7 @@ class Guide(unittest.TestCase):
 
         self.wait_archived()
         self.pass_second()
-        self.time = self.pass_second()
+        self.examples[EXAMPLE_TIME] = self.pass_second()
         self.must("app", "kvctl put /app/changed bad")
         self.wait_archived()
         self.look_at_the_past()
@@ -209,7 +157,7 @@ class Guide(unittest.TestCase):
         self.followed.add((page, heading))
         _, commands, documented = zip(*console_steps(page, heading))
         script = "\n".join(("set -e; trap 'kill $! 2>&- || :' EXIT", *commands))
-        script = script.replace(EXAMPLE_TIME, self.time)
+        script = self.filled_in(script, "")
         script = script.replace(" &\n", " &\nuntil grep -qs 'ready to serve' past/log; do "
                                         "kill -0 $!; sleep 0.2; done\n")
         self.assertEqual(missing_lines("".join(documented), self.must("m1", script)), [])
@@ -244,15 +192,10 @@ class Guide(unittest.TestCase):
         self.follow("upgrading.md", "Finalize the upgrade")
         self.migration()
 
-        self.assertEqual([machine.unit.crash for machine in self.site.machines if
-                          machine.unit.crash], [])
-        self.assertLessEqual({
-            (page, heading) for path in GUIDE.glob("*.md") for page in ["guide/" + path.name]
-            for heading in re.findall(r"(?m)^## (.*)", path.read_text("utf-8"))
-            if console_steps(page, heading)}, self.followed)
+        for path in GUIDE.glob("*.md"):
+            self.assert_followed("guide/" + path.name)
 
 
 if __name__ == "__main__":
     reference_etcd()  # the namespace has no network to fetch it from
-    names.run_isolated()
-    report.main()
+    manual.main()
