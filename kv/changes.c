@@ -280,6 +280,7 @@ static void begin_reply(struct changes *changes)
     changes->res = reply_message(reply, &kvd__v1__changes_response__descriptor);
     if (changes->res != NULL) {
         changes->res->header = reply_header(reply, changes->base.kv->meta.revision);
+        changes->res->compact_revision = i64_max(changes->compacted, 0);
         changes->res->changes =
             reply_alloc(reply, changes->result->n * sizeof(changes->res->changes[0]));
     }

@@ -11,6 +11,8 @@ PASSWORD = "sample"
 HOLD = dict(owner="somebody", host="somewhere", pid=7)
 # Fields that depend on the time of the request or of a restore, or on the caller.
 PASSING = ("cluster_id", "member_id", "raft_term", "TTL", "ttl_ms", "succession")
+# Fields that the versions which described the samples did not return.
+ADDED = ("kvd.v1.ChangesResponse.compact_revision",)
 
 # The requests: a method and its fields.
 QUESTIONS = (
@@ -142,7 +144,7 @@ def fill_on(endpoint, n):
 
 def strip(message):
     for field, value in message.ListFields():
-        if field.name in PASSING:
+        if field.name in PASSING or field.full_name in ADDED:
             message.ClearField(field.name)
         elif field.message_type is not None:
             for part in value if field.label == field.LABEL_REPEATED else [value]:

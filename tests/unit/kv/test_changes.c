@@ -212,6 +212,20 @@ Test(changes, what_compaction_removes_is_gone_at_once)
     expect_changes(ask("a", "z"), "7:a=3");
 }
 
+Test(changes, even_an_empty_reply_has_the_compact_revision)
+{
+    Kvd__V1__ChangesResponse *res = NULL;
+
+    put(&fx, "a", "1");
+    put(&fx, "a", "2");
+    cr_assert_eq(run(ask("b", NULL), &res), API_OK);
+    cr_assert_eq(res->compact_revision, 0);
+
+    cr_assert_eq(run_compact(&fx, 3), API_OK);
+    cr_assert_eq(run(ask("b", NULL), &res), API_OK);
+    cr_assert_eq(res->compact_revision, 3);
+}
+
 /* ---- pages ---- */
 
 static char *in_pages(Kvd__V1__ChangesRequest *req, int *n_pages)
