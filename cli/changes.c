@@ -42,6 +42,7 @@ int changes_next(struct changes *changes, const Kvd__V1__ChangesResponse **page,
     if (changes->request.revision == 0 && res->header != NULL) {
         changes->request.revision = res->header->revision;
     }
+    changes->compact_revision = res->compact_revision;
     changes->request.before = res->next;
     if (changes->left > 0) {
         changes->left -= (int64_t)res->n_changes;

@@ -8,7 +8,8 @@
 #include "history.pb-c.h"
 
 struct changes {
-    struct session *session;         /* private, as all of it */
+    int64_t compact_revision;        /* as of the last page; 0: none, or unknown */
+    struct session *session;         /* private, like the fields below */
     Kvd__V1__ChangesRequest request; /* of the next page */
     struct arena arena;              /* of the current page */
     int64_t left;                    /* changes still wanted; -1: all */

@@ -52,6 +52,7 @@ static enum exit_code print_all(struct session *session, enum changes_view view,
     const Kvd__V1__ChangesResponse *page;
     struct changes changes;
     bool begun = false;
+    bool found = false;
     int rc;
 
     changes_open(&changes, session, request);
@@ -61,9 +62,13 @@ static enum exit_code print_all(struct session *session, enum changes_view view,
             begun = true;
         }
         print_changes(&session->printer, view, page->changes, page->n_changes);
+        found |= page->n_changes > 0;
     }
     if (begun && rc == 0) {
-        print_changes_end(&session->printer);
+        print_changes_end(&session->printer, changes.compact_revision);
+    }
+    if (rc == 0 && !found && !request->current) {
+        print_history_start(&session->printer, changes.compact_revision);
     }
     changes_close(&changes);
     return exit_code_of(rc);
@@ -104,7 +109,8 @@ const struct command command_log = {
         "Prints one line for each change since the last compaction, newest first:\n"
         "revision, time, user, client address and operation. Changes made while\n"
         "authentication was disabled have no user. Requires read permission on\n"
-        "the keys.\n\n"
+        "the keys. If it finds no change and older history was compacted, it reports\n"
+        "that on stderr.\n\n"
         "Examples:\n"
         "  kvctl log --prefix /app/ --limit 20\n"
         "  kvctl log /app/motd --values\n",
@@ -141,7 +147,8 @@ static int blame_value(struct session *session, struct changes *changes,
     }
     if (rc == 0) {
         blame_end(&blame);
-        print_blame(&session->printer, &header, blame.lines, blame.n);
+        print_blame(&session->printer, &header, blame.lines, blame.n,
+                    changes->compact_revision);
     }
     blame_close(&blame);
     return rc;

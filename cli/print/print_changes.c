@@ -148,13 +148,17 @@ static void open_list(struct printer *p, const Etcdserverpb__ResponseHeader *hea
     }
 }
 
-static void close_list(struct printer *p)
+static void close_list(struct printer *p, int64_t compact_revision)
 {
     if (p->rows != NULL) {
         close_rows(p);
     }
     if (p->in_kvs) {
         json_close_array(&p->json);
+        if (compact_revision > 0) {
+            json_name(&p->json, "compact_revision");
+            json_int(&p->json, compact_revision);
+        }
         print_json_close(p);
         p->in_kvs = false;
     }
@@ -200,13 +204,13 @@ void print_changes(struct printer *p, enum changes_view view,
     }
 }
 
-void print_changes_end(struct printer *p)
+void print_changes_end(struct printer *p, int64_t compact_revision)
 {
-    close_list(p);
+    close_list(p, compact_revision);
 }
 
 void print_blame(struct printer *p, const Etcdserverpb__ResponseHeader *header,
-                 const struct blame_line *lines, size_t n)
+                 const struct blame_line *lines, size_t n, int64_t compact_revision)
 {
     static const char *const headings[] = {"REVISION", "TIME",    "BY",
                                            "LINE",     "EARLIER", NULL};
@@ -243,5 +247,19 @@ void print_blame(struct printer *p, const Etcdserverpb__ResponseHeader *header,
         print_plain(p, lines[i].text);
         fputc('\n', p->out);
     }
-    close_list(p);
+    close_list(p, compact_revision);
+    if (any_earlier) {
+        print_history_start(p, compact_revision);
+    }
+}
+
+void print_history_start(struct printer *p, int64_t compact_revision)
+{
+    if (compact_revision <= 0 || p->format == PRINT_JSON ||
+        p->format == PRINT_JSON_BASE64) {
+        return;
+    }
+    fflush(p->out); /* keeps the order if both streams go to one file */
+    fprintf(stderr, "Changes before revision %" PRId64 " were compacted.\n",
+            compact_revision);
 }

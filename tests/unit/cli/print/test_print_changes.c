@@ -61,7 +61,7 @@ static void print_all(struct printer *p, enum changes_view view)
     print_changes_begin(p, NULL);
     print_changes(p, view, list, 2);
     print_changes(p, view, list + 2, 1);
-    print_changes_end(p);
+    print_changes_end(p, 0);
 }
 
 Test(print_changes, a_line_each)
@@ -104,12 +104,12 @@ Test(print_changes, lines_of_a_value)
         {.text = data_of(""), .change = &rows[2], .or_earlier = true}};
     struct printer p = printer_of(PRINT_SIMPLE);
 
-    print_blame(&p, NULL, lines, 2);
+    print_blame(&p, NULL, lines, 2, 0);
     expect(&p, " 9  2023-11-14 22:13:20  alice@10.0.0.7  x = 1\n"
                "^8  unknown              unknown         \n");
 
     p = printer_of(PRINT_JSON);
-    print_blame(&p, NULL, lines, 2);
+    print_blame(&p, NULL, lines, 2, 0);
     expect(&p,
            "{\"lines\":[{\"text\":\"x = 1\",\"mod_revision\":9,\"at_ms\":1700000000123,"
            "\"user\":\"alice\",\"address\":\"10.0.0.7\"},{\"mod_revision\":8,"
