@@ -114,6 +114,7 @@ extern const struct command command_role_grant_permission;
 extern const struct command command_role_revoke_permission;
 extern const struct command command_import;
 extern const struct command command_export;
+extern const struct command command_env;
 extern const struct command command_reload;
 extern const struct command command_release_list;
 extern const struct command command_release_show;

@@ -14,6 +14,7 @@
 #include "cli/context.h"
 #include "cli/context_mark.h"
 #include "cli/context_warn.h"
+#include "cli/deferred_exec.h"
 #include "cli/etcd_names.h"
 #include "cli/help.h"
 #include "cli/lib/refusal.h"
@@ -283,6 +284,9 @@ int main(int argc, char **argv)
         err_set(&err, ERR_IO, "stdout: %s", strerror(errno));
         code = code == EXIT_OK ? EXIT_ERROR : code;
     }
+    if (code == EXIT_OK) {
+        code = deferred_exec_run(&err);
+    }
     if (code != EXIT_OK && err.text[0] != '\0') { /* a child's code has no sentence */
         secret_redact(err.text);
         exit_explain(err.text);
@@ -368,6 +372,7 @@ const struct command *const commands[] = {
     &command_role_revoke_permission,
     &command_import,
     &command_export,
+    &command_env,
     &command_reload,
     &command_release_list,
     &command_release_show,

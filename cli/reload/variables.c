@@ -18,7 +18,7 @@
 #define ALL_BYTES (1 * MIB)   /* in total; likewise */
 
 /* Names that begin with KVD_RELOAD_ are reserved. */
-static bool is_name(struct slice name)
+bool variables_is_name(struct slice name)
 {
     if (slice_starts_with(name, slice_str("KVD_RELOAD_"))) {
         return false;
@@ -32,24 +32,9 @@ static bool is_name(struct slice name)
     return name.len > 0;
 }
 
-/* Errors never quote a value, which may be secret. */
-static int add(void *owner, struct slice name, struct slice value, struct err *err)
+int variables_append(struct variables *variables, struct slice name, struct slice value,
+                     struct err *err)
 {
-    struct variables *variables = owner;
-
-    if (!is_name(name)) {
-        return err_set(err, ERR_INVALID,
-                       "a variable name consists of letters, digits and underscores, "
-                       "and does not begin with a digit or KVD_RELOAD_");
-    }
-    for (size_t i = 0; i < variables->n; i++) {
-        if (strncmp(variables->items[i], (const char *)name.ptr, name.len) == 0 &&
-            variables->items[i][name.len] == '=') {
-            variables->bytes -= strlen(variables->items[i]) + 1;
-            free(variables->items[i]); /* the last definition wins, as in a shell */
-            variables->items[i] = variables->items[--variables->n];
-        }
-    }
     if (value.len > 0 && memchr(value.ptr, 0, value.len) != NULL) {
         return err_set(err, ERR_INVALID, "a variable cannot contain a zero byte");
     }
@@ -65,6 +50,27 @@ static int add(void *owner, struct slice name, struct slice value, struct err *e
         mem_printf("%.*s=%.*s", (int)name.len, (const char *)name.ptr, (int)value.len,
                    value.len > 0 ? (const char *)value.ptr : "");
     return 0;
+}
+
+/* Errors never quote a value, which may be secret. */
+static int add(void *owner, struct slice name, struct slice value, struct err *err)
+{
+    struct variables *variables = owner;
+
+    if (!variables_is_name(name)) {
+        return err_set(err, ERR_INVALID,
+                       "a variable name consists of letters, digits and underscores, "
+                       "and does not begin with a digit or KVD_RELOAD_");
+    }
+    for (size_t i = 0; i < variables->n; i++) {
+        if (strncmp(variables->items[i], (const char *)name.ptr, name.len) == 0 &&
+            variables->items[i][name.len] == '=') {
+            variables->bytes -= strlen(variables->items[i]) + 1;
+            free(variables->items[i]); /* the last definition wins, as in a shell */
+            variables->items[i] = variables->items[--variables->n];
+        }
+    }
+    return variables_append(variables, name, value, err);
 }
 
 static struct slice without_last(struct slice text, uint8_t byte)

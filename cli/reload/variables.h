@@ -6,12 +6,20 @@
 #include <stddef.h>
 
 #include "base/err.h"
+#include "base/slice.h"
 
 struct variables {
     char **items; /* NAME=VALUE */
     size_t n;
     size_t bytes;
 };
+
+bool variables_is_name(struct slice name);
+
+/* The name must be valid and new. Returns ERR_INVALID or ERR_TOO_BIG for a value that an
+ * environment cannot hold. */
+int variables_append(struct variables *variables, struct slice name, struct slice value,
+                     struct err *err);
 
 /* path is relative to folder. Returns ERR_INVALID with the location of an invalid
  * variable. */
