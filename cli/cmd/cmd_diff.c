@@ -1,15 +1,21 @@
-/* kvctl diff: compares the keys under a prefix with another prefix, another cluster or a
- * file. Each side is a file_source, so the output is that of release diff. */
+/* kvctl diff: compares the keys under a prefix with their past, another prefix, another
+ * cluster or a file. Each side is a file_source, so the output is that of release diff.
+ */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/history/at_option.h"
 #include "cli/load/formats.h"
 #include "cli/release/diff.h"
 #include "cli/release/report.h"
 #include "cli/source_option.h"
 
 struct options {
+    int64_t rev;
+    const char *at;
+    bool color;
     const char *file;
     struct load_options load;
     struct source_options source;
@@ -18,6 +24,9 @@ struct options {
 #define FIELD(name) offsetof(struct options, name)
 
 static const struct option_spec specs[] = {
+    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "read the first PREFIX as of revision N"},
+    {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
+    {"color", 0, OPTION_FLAG, FIELD(color), NULL, DIFF_COLOR_HELP},
     {"file", 0, OPTION_TEXT, FIELD(file), "FILE",
      "compare PREFIX with a file that kvctl load reads; - is stdin"},
     {"format", 0, OPTION_TEXT, FIELD(load.format), "NAME",
@@ -62,6 +71,31 @@ static int open_prefix(struct side *side, struct session *session, const char *p
     return 0;
 }
 
+static bool is_dated(const struct options *options)
+{
+    return options->rev != 0 || options->at != NULL;
+}
+
+/* The session is that of the first side's cluster, which also resolves --at. */
+static enum exit_code open_first(struct side *side, struct session *session,
+                                 const struct options *options, const char *prefix,
+                                 struct err *err)
+{
+    const char *cluster = source_option_given(&options->source) ? "source:" : "";
+    int64_t rev = options->rev;
+    enum exit_code code = at_option_take(session, options->at, &rev, err);
+    char *label;
+
+    if (code != EXIT_OK) {
+        return code;
+    }
+    label = is_dated(options) ? mem_printf("%srev%" PRId64 ":", cluster, rev)
+                              : mem_strdup(cluster);
+    code = exit_code_of(open_prefix(side, session, prefix, label, rev, err));
+    free(label);
+    return code;
+}
+
 /* A dump of the prefix itself holds full keys, and needs no --strip-prefix. */
 static enum exit_code open_file(struct side *side, struct load_pairs *pairs,
                                 const struct options *options, struct slice base,
@@ -95,6 +129,9 @@ static const char *usage_error(const struct options *options, const char **args,
     const struct load_options *load = &options->load;
     bool remote = source_option_given(&options->source);
 
+    if (options->rev < 0) {
+        return "--rev must be at least 1";
+    }
     if (options->file != NULL) {
         return n_args > 1 || remote || *args[0] == '\0'
                    ? "--file is compared with one non-empty PREFIX of the current cluster"
@@ -104,8 +141,9 @@ static const char *usage_error(const struct options *options, const char **args,
         load->profile != NULL) {
         return "--format, --profile, --strip-prefix and --variables require --file";
     }
-    return n_args == 1 && !remote
-               ? "specify a second PREFIX, --file FILE or --from-context CONTEXT"
+    return n_args == 1 && !remote && !is_dated(options)
+               ? "specify a second PREFIX, --file FILE or --from-context CONTEXT, or a "
+                 "past state with --at TIME or --rev N"
                : NULL;
 }
 
@@ -115,7 +153,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct options *options = values;
     bool remote = source_option_given(&options->source);
     const char *problem = usage_error(options, args, n_args);
-    struct diff diff = {.printer = &session->printer};
+    struct diff diff = {.printer = &session->printer, .color = options->color};
     struct side from = {0}, to = {0};
     struct load_pairs pairs = {0};
     enum exit_code code = EXIT_ARGUMENTS;
@@ -125,14 +163,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
     }
     if (source_option_open(&source, session, &options->source, err) == 0) {
-        code = exit_code_of(open_prefix(&from, remote ? &source : session, args[0],
-                                        remote ? "source:" : "", 0, err));
+        code = open_first(&from, remote ? &source : session, options, args[0], err);
     }
     if (code == EXIT_OK) {
-        code = options->file != NULL
-                   ? open_file(&to, &pairs, options, from.layout.base, err)
-                   : exit_code_of(open_prefix(&to, session, args[n_args - 1], "",
-                                              remote ? 0 : from.layout.revision, err));
+        int64_t rev = remote || is_dated(options) ? 0 : from.layout.revision;
+
+        code =
+            options->file != NULL
+                ? open_file(&to, &pairs, options, from.layout.base, err)
+                : exit_code_of(open_prefix(&to, session, args[n_args - 1], "", rev, err));
     }
     if (code == EXIT_OK) {
         diff.left = from.name;
@@ -155,7 +194,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_diff = {
     .name = "diff",
     .args = "PREFIX [PREFIX]",
-    .summary = "compare the keys of two prefixes or clusters, or a prefix and a file",
+    .summary = "compare a prefix with its past, another prefix, a cluster or a file",
     .details =
         "Compares the keys under the first PREFIX/ with those under the second, and\n"
         "prints the differences as a unified diff. With --from-context or --from,\n"
@@ -163,7 +202,10 @@ const struct command command_diff = {
         "same name. With --file, the file is the new side. Leases and revisions are\n"
         "not compared. Exits with code 4 if the sides differ, and with code 3 if\n"
         "neither has any keys.\n\n"
+        "With --at or --rev, the first prefix is read from the history. The second\n"
+        "side is current, and defaults to the same prefix.\n\n"
         "Examples:\n"
+        "  kvctl diff /app --at 2h --color\n"
         "  kvctl diff /staging /prod\n"
         "  kvctl diff /app --from-context staging --context prod\n"
         "  kvctl diff /app --file .env\n",

@@ -13,6 +13,7 @@
 
 struct diff_options {
     bool private;
+    bool color;
     const char *from_prefix;
     struct source_options source;
 };
@@ -20,6 +21,8 @@ struct diff_options {
 static const struct option_spec specs[] = {
     {"private", 0, OPTION_FLAG, offsetof(struct diff_options, private), NULL,
      "also show the contents of files that only their owner may read"},
+    {"color", 0, OPTION_FLAG, offsetof(struct diff_options, color), NULL,
+     DIFF_COLOR_HELP},
     {"from-prefix", 0, OPTION_TEXT, offsetof(struct diff_options, from_prefix), "PREFIX",
      "look up FROM under this prefix"},
     SOURCE_SPECS(struct diff_options),
@@ -177,7 +180,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
         struct diff diff = {.printer = &session->printer,
                             .left = from.name,
                             .right = to.name,
-                            .show_private = options->private};
+                            .show_private = options->private,
+                            .color = options->color};
 
         code = report_diff(session, &catalog.pointers.layout, &diff, &from.source,
                            &to.source, err);
@@ -201,7 +205,7 @@ const struct command command_release_diff = {
                "Examples:\n"
                "  kvctl release diff /app\n"
                "  kvctl release diff /app current ./conf\n"
-               "  kvctl release diff /app v1 v3\n"
+               "  kvctl release diff /app v1 v3 --color\n"
                "  kvctl release diff /staging --from-prefix /prod\n"
                "  kvctl release diff /app --from prod:2379 --endpoints staging:2379\n",
     .output = OUTPUT_NO_TABLE,

@@ -19,6 +19,8 @@ struct guard {
     size_t n_partial;
 };
 
+static struct guard stdout_guard; /* out is NULL while stdout is not filtered */
+
 static size_t rune_size(uint8_t first)
 {
     return first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : first >= 0xc0 ? 2 : 1;
@@ -89,10 +91,8 @@ static FILE *guard_open(struct guard *guard, FILE *out, cookie_write_function_t 
 
 void terminal_guard(void)
 {
-    static struct guard guard;
-
     if (isatty(STDOUT_FILENO)) {
-        stdout = guard_open(&guard, stdout, write_guarded, _IOLBF);
+        stdout = guard_open(&stdout_guard, stdout, write_guarded, _IOLBF);
     }
 }
 
@@ -108,4 +108,14 @@ void terminal_guard_stderr(void)
 void terminal_control(const char *sequence)
 {
     dprintf(STDERR_FILENO, "%s", sequence);
+}
+
+void terminal_style(const char *sequence)
+{
+    if (stdout_guard.out == NULL) {
+        fputs(sequence, stdout);
+        return;
+    }
+    fflush(stdout);
+    fputs(sequence, stdout_guard.out);
 }

@@ -13,4 +13,7 @@ void terminal_guard_stderr(void);
 /* Writes one of kvctl's own control sequences to stderr, unescaped. */
 void terminal_control(const char *sequence);
 
+/* Likewise to stdout, for colors. Call it between characters. */
+void terminal_style(const char *sequence);
+
 #endif

@@ -12,6 +12,7 @@
 #include "base/memory_file.h"
 #include "base/utf8.h"
 #include "cli/print/quote.h"
+#include "cli/print/terminal.h"
 #include "cli/release/text_diff.h"
 
 #define MISSING_FILE "/dev/null" /* the name of a missing file for git and patch */
@@ -130,11 +131,44 @@ static bool is_json(const struct printer *printer)
     return printer->format == PRINT_JSON || printer->format == PRINT_JSON_BASE64;
 }
 
+/* Returns git's color for a line, or NULL. The first two lines name the files. */
+static const char *style_of(size_t line_index, char first)
+{
+    if (line_index < 2) {
+        return "\033[1m";
+    }
+    return first == '-'   ? "\033[31m"
+           : first == '+' ? "\033[32m"
+           : first == '@' ? "\033[36m"
+                          : NULL;
+}
+
+/* Colored text reaches a terminal even through a pipe, so values are always escaped. */
+static void print_colored(FILE *out, const char *text)
+{
+    for (size_t i = 0; *text != '\0'; i++) {
+        const char *style = style_of(i, *text);
+        size_t len = strcspn(text, "\n");
+
+        if (style != NULL) {
+            terminal_style(style);
+        }
+        quote_write_lines(out, slice_of(text, len));
+        if (style != NULL) {
+            terminal_style("\033[0m");
+        }
+        fputc('\n', out);
+        text += len + (text[len] == '\n');
+    }
+}
+
 static void print_text(struct diff *diff, const char *text, size_t len)
 {
     FILE *out = diff->printer->out;
 
-    if (isatty(fileno(out))) {
+    if (diff->color) {
+        print_colored(out, text);
+    } else if (isatty(fileno(out))) {
         quote_write_lines(out, slice_of(text, len));
     } else {
         fwrite(text, 1, len, out); /* for patch, byte for byte */

@@ -6,11 +6,14 @@
 #include "cli/print/print.h"
 #include "cli/release/files.h"
 
+#define DIFF_COLOR_HELP "color the differences, also in a pipe"
+
 struct diff {
     struct printer *printer; /* json: each file is an element of an array */
     const char *left;        /* prefix of the displayed paths, such as "v1" */
     const char *right;
     bool show_private;
+    bool color;               /* the printer must write to stdout */
     size_t files;             /* out: number of differing files */
     size_t compared;          /* out: paths that diff_all has seen */
     bool no_program;          /* out: diff is not installed, so only names were printed */
