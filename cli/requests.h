@@ -16,7 +16,8 @@ struct get_options {
     int64_t rev;
     int64_t min_create_rev, max_create_rev; /* 0: no bound, as for the next two */
     int64_t min_mod_rev, max_mod_rev;
-    const char *at; /* the caller resolves it to rev */
+    const char *at;  /* the caller resolves it to rev */
+    int64_t wait_ms; /* -1: no --wait */
     bool prefix;
     bool from_key;
     bool keys_only;

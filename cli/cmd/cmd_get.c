@@ -1,8 +1,10 @@
 /* kvctl get: one key or a range, read in pages and printed as they come. Finding nothing
- * is not a failure, as in etcdctl, unless --must-exist asks for it. */
+ * is not a failure, as in etcdctl, unless --must-exist or --wait asks for it. */
+#include "base/limits.h"
 #include "base/mem.h"
 #include "cli/command.h"
 #include "cli/history/at_option.h"
+#include "cli/key_wait.h"
 #include "cli/pages.h"
 #include "cli/requests.h"
 
@@ -35,9 +37,48 @@ static const struct option_spec specs[] = {
      "print values without keys (simple format)"},
     {"must-exist", 0, OPTION_FLAG, FIELD(must_exist), NULL,
      "exit with code 4 if no key matches"},
+    {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME",
+     "wait up to TIME for KEY to exist; exit with code 4 if it does not"},
     {"stream", 0, OPTION_FLAG, FIELD(stream), NULL,
      "no effect; accepted for etcdctl compatibility"},
 };
+
+static const struct get_options defaults = {.wait_ms = -1};
+
+static enum exit_code check_wait(const struct get_options *options, size_t n_args,
+                                 struct err *err)
+{
+    bool is_range = n_args > 1 || options->prefix || options->from_key;
+    bool is_dated = options->rev != 0 || options->at != NULL;
+
+    if (options->wait_ms >= 0 &&
+        (is_range || is_dated || get_is_filtered(options) || options->count_only)) {
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "--wait reads the current value of one key; it cannot be combined with a "
+            "range, --rev, --at, revision filters or --count-only");
+    }
+    return EXIT_OK;
+}
+
+static enum exit_code wait_and_print(struct session *session,
+                                     const Etcdserverpb__RangeRequest *request,
+                                     int64_t wait_ms, const char *key, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    Etcdserverpb__RangeResponse *res;
+    int rc = key_wait(session, request, wait_ms, &arena, &res, err);
+
+    if (rc == 0 && res->n_kvs == 0) {
+        rc = err_set(err, ERR_NOT_FOUND, "no such key at the end of --wait: \"%s\"", key);
+    } else if (rc == 0) {
+        print_range_begin(&session->printer, res->header);
+        print_range_kvs(&session->printer, res->kvs, res->n_kvs);
+        print_range_end(&session->printer, res->more, res->count);
+    }
+    arena_close(&arena);
+    return exit_code_of(rc);
+}
 
 /* What must hold of the first page before anything is printed. */
 static enum exit_code check_first(const struct session *session,
@@ -66,13 +107,16 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct get_options *options = &get;
     const Etcdserverpb__RangeResponse *page;
     Etcdserverpb__RangeRequest request;
-    enum exit_code code = at_option_take(session, get.at, &get.rev, err);
+    enum exit_code code = check_wait(options, n_args, err);
     struct pages pages;
     int64_t count = 0;
     bool more = false;
     bool begun = false;
     int rc;
 
+    if (code == EXIT_OK) {
+        code = at_option_take(session, get.at, &get.rev, err);
+    }
     if (code != EXIT_OK) {
         return code;
     }
@@ -82,6 +126,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     session->printer.value_only = options->value_only;
     session->printer.count_only = options->count_only;
+    if (options->wait_ms >= 0) {
+        return wait_and_print(session, &request, options->wait_ms, args[0], err);
+    }
     pages_open(&pages, session_client(session), &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         if (!begun) {
@@ -112,14 +159,18 @@ const struct command command_get = {
         "RANGE_END. If no key matches, it prints nothing and exits with code 0,\n"
         "unless --must-exist is given. Large ranges are read in pages, all at the\n"
         "same revision.\n\n"
+        "With --wait, it waits for one key to exist, also during an outage of the\n"
+        "cluster. A last read at the deadline decides the exit code.\n\n"
         "Examples:\n"
         "  kvctl get /app/config\n"
         "  kvctl get --prefix /app/ --keys-only\n"
         "  kvctl get --prefix '' --count-only\n"
         "  kvctl get /app/config --at 2h\n"
+        "  kvctl get /app/ready --wait 1m\n"
         "  kvctl get /app/logo.png -w raw > logo.png\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
+    .defaults = &defaults,
     .options_size = sizeof(struct get_options),
     .args_min = 1,
     .args_max = 2,

@@ -124,6 +124,9 @@ static int op_get(const void *values, const struct slice *args, size_t n_args,
     if (options->must_exist || options->at != NULL) {
         return unsupported(options->must_exist ? "--must-exist" : "--at", err);
     }
+    if (options->wait_ms >= 0) {
+        return unsupported("--wait", err);
+    }
     rc = get_request(options, args, n_args, arena, get, err);
     if (rc == 0) {
         *out = op_of_get(arena, get);
