@@ -9,7 +9,7 @@ import unittest
 from tests.harness import ports, report
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.managed import SECONDS, User
-from tests.harness.managed_runbook import ManagedSite, covers
+from tests.harness.managed_runbook import ManagedSite, console_steps, covers, missing_lines
 from tests.harness.runbook import copy_data, roll_back
 
 STAGE = 2
@@ -44,7 +44,7 @@ class Membership(unittest.TestCase):
         with ManagedSite("add-and-remove") as site:
             m1, m2, m3 = site.members
             m4 = site.new_member()
-            site.follow("membership.md", "Add or remove a member")
+            site.follow("membership.md", "Move a member to a new machine")
             self.assertEqual(m2.wait_exit(SECONDS), 0)
             site.check(m1, m3, m4)
 
@@ -98,17 +98,21 @@ class Membership(unittest.TestCase):
         self.assertEqual(ahead.wait_exit(SECONDS), 1)
         self.rejoin(site, ahead, former_id)
         self.assertIn("holds another history than the cluster", ahead.log_text())
-        steps.run("scp")
-        self.assertIn("create    /app/later\nwould recover 1 of", steps.run("kvctl recover"))
+        (_, scp, _), (_, recover, documented) = console_steps(
+            "membership.md", "A member is ahead after all VMs were rolled back")
+        site.scp(scp)
+        printed = site.must(recover)
+        self.assertEqual(missing_lines(documented, printed), [])
+        self.assertIn("create    /app/later\nwould recover 1 of", printed)
 
-    @covers("membership.md", "Change a member's address")
+    @covers("membership.md", "Announce a new IP address manually")
     def test_change_address(self, site, steps):
         moved = site.members[2]
         site.stop(moved)
         config, old_url = pathlib.Path(moved.config_file), moved.peer_url
         moved.peer_port = ports.take()
-        site.replacements["https://10.0.0.4:2380"] = moved.peer_url
-        steps.run("kvctl member update")
+        site.replacements["https://10.0.0.13:2380"] = moved.peer_url
+        site.follow("membership.md", "Announce a new IP address manually")
         config.write_text(config.read_text().replace("-urls: " + old_url,
                                                      "-urls: " + moved.peer_url))
         site.start(moved)
