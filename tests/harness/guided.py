@@ -21,6 +21,7 @@ from typing import Any, Callable, NamedTuple, Optional
 
 import yaml
 
+from tests.harness import manual
 from tests.harness.bucket import Bucket
 from tests.harness.cluster import ROOT, SERVER, eventually
 from tests.harness.managed import tokens_in
@@ -39,13 +40,6 @@ RULES = pathlib.Path(ROOT, "deploy/prometheus/alerts.yml").read_text("utf-8")
 
 # The store tells the runs of backup-sync apart by their user agent, which is the process ID.
 RCLONE = '#!/bin/sh\nexec %s --user-agent $$ "$@"\n'
-REMOTE = """[s3]
-type = s3
-provider = Other
-access_key_id = test
-secret_access_key = test
-endpoint = %s
-"""
 
 
 class Signals(NamedTuple):
@@ -210,7 +204,11 @@ class GuidedCluster:
         self.write_age_key(member)
         remotes = member.path("/etc/kvd/rclone/rclone.conf")
         remotes.parent.mkdir(exist_ok=True)
-        remotes.write_text(REMOTE % self.bucket.url, "ascii")
+        remote = manual.block("backup.md", "Off-site backups (S3, rsync)", "ini")
+        remote, n_endpoints = re.subn(r"(?m)^endpoint = .*", "endpoint = " + self.bucket.url,
+                                      remote)
+        assert n_endpoints == 1, remote
+        remotes.write_text(remote, "ascii")
         options = yaml_options("backup.md", "Encrypt backups", "backup-pipe", "backup-pipe-back")
         options["backup-pipe"] = options["backup-pipe"].replace(
             "age1...", re.findall(r"age1\w+", self.age_key)[0])

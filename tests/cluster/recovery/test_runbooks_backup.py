@@ -1,9 +1,9 @@
 #!/usr/bin/env tests/tools/python
-"""The procedures of backup.md, run as written on a cluster from kvd init; see
-harness/managed_runbook.py. test_runbooks.py has the disasters."""
+"""Procedures of backup.md on a cluster whose application holds a lock; see
+harness/managed_runbook.py. test_runbooks.py has the disasters, and manual/test_manual_backup.py
+runs the whole page."""
 
 import glob
-import gzip
 import os
 import pathlib
 import shlex
@@ -15,15 +15,11 @@ from unittest import mock
 from tests.harness import report
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.managed import User
-from tests.harness.managed_runbook import KEYS, covers
+from tests.harness.managed_runbook import KEYS, console_commands, covers
 from tests.harness.runbook import copy_data, roll_back
 
 STAGE = 2
 NEEDS = ["servers"]
-
-
-def count_keys(site, path):
-    return int(site.kvctl("snapshot", "status", path).stdout.split(", ")[2])
 
 
 def restart_and_archive(site):
@@ -34,11 +30,6 @@ def restart_and_archive(site):
 
 @unittest.skipUnless(is_kvd(), "the manual is kvd's")
 class Backups(unittest.TestCase):
-    @covers("backup.md", "Automatic backups", size=1)
-    def test_automatic_backups(self, site, steps):
-        site.configure("backup.md", "Automatic backups", site.members[0])
-        restart_and_archive(site)
-
     @covers("guide/backups.md", "Copy backups off-site")
     def test_off_site_backups_survive_a_replacement(self, site, steps):
         member, remote = site.members[2], site.path("remote")
@@ -76,28 +67,20 @@ class Backups(unittest.TestCase):
         self.assertEqual(os.listdir(former), ["history"])
         self.assertLessEqual({path for path in current if not path.startswith(former)}, copied())
 
-    @covers("backup.md", "Manual backups (snapshots)", size=1)
-    def test_manual_backups(self, site, steps):
-        steps.run("kvctl snapshot save")
-        n_keys = count_keys(site, site.path("backup/kvd.db"))
-        self.assertGreater(n_keys, KEYS)
-        self.assertIn(" %d " % n_keys, steps.run("kvctl snapshot status"))
-        steps.run("kvctl snapshot save -")
-        with gzip.open(site.path("backup/kvd.db.gz")) as packed:
-            pathlib.Path(site.path("unpacked.db")).write_bytes(packed.read())
-        self.assertGreater(count_keys(site, site.path("unpacked.db")), KEYS)
-
     @covers("backup.md", "Encrypt backups", size=1)
     def test_encrypted_backups(self, site, steps):
         member = site.members[0]
         key = site.localize("/etc/kvd/backup.key", member)
         site.replacements["age1..."] = site.must(
             "age-keygen -o %s && age-keygen -y %s" % (key, key)).strip()
+        site.configure("backup.md", "Move backups to another disk or directory", member)
         site.configure("backup.md", "Encrypt backups", member)
         restart_and_archive(site)
         member.kill()
         shutil.rmtree(member.data_dir)
-        arguments = shlex.split(steps.take("kvd init --from", on=member))[3:]
+        site.replacements["/var/backups/kvd"] = site.path("mnt/backup")
+        (_, command), = console_commands("backup.md", "Restore encrypted backups")
+        arguments = shlex.split(site.localize(command, member))[3:]
         restored = site.path("restored")
         self.assertIn("Restored revision", member.kvctl(
             "snapshot", "restore", *arguments, "--data-dir", restored).stdout)
@@ -108,7 +91,7 @@ class Backups(unittest.TestCase):
         self.assertIn("%d of %d" % (KEYS, KEYS),
                       member.kvctl("recover", "/app/", "--from", restored).stdout)
 
-    @covers("backup.md", "Fencing tokens after a disaster")
+    @covers("backup.md", "Restore all members from VM snapshots")
     def test_advance_after_a_rollback(self, site, steps):
         for member in site.members:
             site.stop(member)
@@ -122,7 +105,7 @@ class Backups(unittest.TestCase):
         for member in site.members:
             roll_back(member)
         site.start_and_wait()
-        steps.run("kvctl revision advance")
+        site.follow("backup.md", "Restore all members from VM snapshots")
         self.assertGreater(site.members[0].client.put(b"/later", b""), issued)
         site.check(*site.members, advanced=True)
 
