@@ -1,20 +1,23 @@
 #!/usr/bin/env tests/tools/python
-"""The procedures of standby-cluster.md, run as written on two clusters from kvd init; see
-harness/managed_runbook.py."""
+"""The failover and failback of standby-cluster.md with a stopped mirror, a held lock and a lost
+write; see harness/managed_runbook.py. manual/test_manual_standby_cluster.py runs the whole page."""
 
-import pathlib
 import shlex
 import unittest
 
 from tests.harness import report
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.managed import SECONDS, ManagedCluster, User
-from tests.harness.managed_runbook import covers
+from tests.harness.managed_runbook import console_commands, covers
 from tests.harness.process import Running
 from tests.harness.secure import KVCTL
 
 STAGE = 2
 NEEDS = ["servers"]
+
+
+def first_command(heading):
+    return console_commands("standby-cluster.md", heading)[0][1]
 
 
 def keys_of(member):
@@ -36,28 +39,13 @@ class Standby(unittest.TestCase):
         return site.processes.enter_context(
             Running([KVCTL, *shlex.split(command)[1:]], member.environment))
 
-    @covers("standby-cluster.md", "Setting up replication", size=1)
-    def test_replication(self, site, steps):
-        standby = self.open_standby(site)
-        site.replacements["/var/lib/prometheus/node-exporter"] = site.path("workstation")
-        steps.pop("[Service]")
-        self.start(site, steps.take("ExecStart=kvctl mirror"), standby)
-        steps.pop("Restart=")
-        steps.pop("RestartSec=")
-        metrics = pathlib.Path(site.path("workstation/kvd-mirror.prom"))
-        eventually("the mirror is up", lambda: metrics.exists() and
-                   "\nkvd_mirror_up 1" in metrics.read_text(encoding="ascii"), SECONDS)
-        site.members[0].client.put(b"/app/new", b"yes")
-        eventually("the standby follows",
-                   lambda: keys_of(standby) == {**site.keys, b"/app/new": b"yes"}, SECONDS)
-
     @covers("standby-cluster.md", "Failover after losing the primary site", size=1)
     def test_failover(self, site, steps):
         primary, standby = site.members[0], self.open_standby(site)
         standby.kvctl("mirror", "--once", "--from-context", "site-a", "--context", "site-b")
         issued = primary.client.put(b"/never mirrored", b"")
         primary.kill()
-        steps.run("kvctl mirror cutover", on=standby)
+        site.must(first_command("Failover after losing the primary site"), standby)
         self.assertGreater(standby.client.put(b"/later", b""), issued + 10 ** 11)
         self.assertEqual(keys_of(standby), site.keys)
 
@@ -73,7 +61,7 @@ class Standby(unittest.TestCase):
         site.start(primary)
         site.wait_voter(primary)
 
-        command = steps.pop("kvctl mirror")
+        command = first_command("Failback").removesuffix(" --once")
         refused = standby.kvctl(*shlex.split(command)[1:], check=False)
         self.assertNotEqual(refused.returncode, 0)
         self.assertIn("/app/never-mirrored", refused.stderr)
