@@ -376,10 +376,14 @@ class Names(unittest.TestCase):
         self.assertEqual([link for path in pages() for link in dead_links(path)], [])
 
     def test_the_changes_are_those_of_this_version(self):
-        """A section of unreleased changes may come first."""
+        """The changelog has one version, which may be unreleased, and links to the others."""
         version = re.search(r"^VERSION := (.*)$", page("Makefile"), re.MULTILINE)[1]
-        told = re.findall(r"^## (\d\S*) - \d{4}-\d\d-\d\d$", page("CHANGELOG.md"), re.MULTILINE)
-        self.assertEqual(told[0], version)
+        text = page("CHANGELOG.md")
+        self.assertEqual(re.findall(r"(?m)^## (.*)", text)[1:], ["Earlier versions"])
+        earlier = links(text.partition("\n## Earlier versions\n")[2])
+        self.assertCountEqual(earlier, glob.glob("docs/changelog/*.md", root_dir=ROOT))
+        dated = re.findall(r"(?m)^##? (\d\S*) - \d{4}-\d\d-\d\d$", text + page(earlier[0]))
+        self.assertEqual(dated[0], version)
 
     def test_each_page_is_in_the_contents(self):
         """The README links to every page in docs/, and adr/README.md to every decision."""
