@@ -57,6 +57,8 @@ void kv_get_stats(struct kv *kv, struct kv_stats *out)
         .keys = kv->index.n_live,
         .ops = kv->ops,
         .leases = kv->leases.n,
+        .lock_holders = locks_count_holders(&kv->locks),
+        .lock_waiters = locks_count_waiters(&kv->locks),
         .leases_granted = kv->leases.n_granted,
         .leases_renewed = kv->leases.n_renewed,
         .leases_revoked = kv->leases.n_revoked,

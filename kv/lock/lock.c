@@ -267,6 +267,7 @@ static void grant(struct kv *kv, struct lock_line *line)
         }
         hold->granted = true;
         line->n_granted++;
+        kv->locks.n_granted++;
         line->next = hold->place.next;
         tell(kv, hold);
         fact_lock(kv, KV_FACT_LOCK_GOT, hold);
@@ -285,6 +286,7 @@ static void grant_anew(struct kv *kv, struct lock_line *line)
         }
     }
     line->next = line->holds.next;
+    kv->locks.n_granted -= line->n_granted;
     line->n_granted = 0;
     grant(kv, line);
 }
@@ -388,6 +390,7 @@ static void hold_remove(struct kv *kv, struct lock_hold *hold)
     map_remove(&kv->locks.by_key, &hold->by_key);
     line->n--;
     line->n_granted -= hold->granted;
+    kv->locks.n_granted -= hold->granted;
     tell(kv, hold);
     if (hold->granted) {
         fact_lock(kv, KV_FACT_LOCK_LOST, hold);
@@ -476,6 +479,16 @@ bool lock_is_closed(const struct kv *kv, const struct lock_hold *hold)
     return lease_find(kv, hold->key->lease)->closed;
 }
 
+uint64_t locks_count_holders(const struct locks *locks)
+{
+    return locks->n_granted;
+}
+
+uint64_t locks_count_waiters(const struct locks *locks)
+{
+    return locks->by_key.n - locks->n_granted;
+}
+
 /* ---- open, close ---- */
 
 static int compare_keys(const void *a, const void *b)
@@ -531,4 +544,5 @@ void locks_close(struct locks *locks)
     }
     map_close(&locks->by_key);
     map_close(&locks->by_token);
+    locks->n_granted = 0;
 }

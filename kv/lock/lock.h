@@ -59,6 +59,7 @@ struct locks {
     struct map by_token; /* of those that one txn made in one line, the first */
     struct lock_line *root;
     uint64_t n_made;
+    uint64_t n_granted; /* in all wait queues */
 };
 
 /* ---- names ---- */
@@ -85,6 +86,10 @@ size_t lock_write_key(const struct lock_place *place, int64_t lease, uint8_t *ou
 /* All keys are in the index and attached. */
 void locks_load(struct kv *kv);
 void locks_close(struct locks *locks);
+
+/* Totals over all locks and elections. */
+uint64_t locks_count_holders(const struct locks *locks);
+uint64_t locks_count_waiters(const struct locks *locks);
 
 /* A change of a key that is, or was before, attached to a lease. */
 void lock_note(struct kv *kv, struct key *key);

@@ -667,6 +667,7 @@ static void sync_off_site(struct process *process)
         .scope = process->lacks_piped             ? BACKUP_LIST_HISTORY
                  : process->setup.pipe[0] != '\0' ? BACKUP_LIST_PIPED
                                                   : BACKUP_LIST_ALL,
+        .wall_ms = clock_ms(CLOCK_REALTIME),
     };
     struct err err;
 
@@ -676,6 +677,7 @@ static void sync_off_site(struct process *process)
         log_warn("backup-failed", "cannot copy backups with --backup-sync",
                  LOG_TEXT("why", err.text), LOG_TEXT("folder", process->folder));
     }
+    process->report.news.synced_ms = process->sync.synced_ms;
 }
 
 /* ---- the member ---- */

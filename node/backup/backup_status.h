@@ -41,6 +41,7 @@ struct backup_summary {
     bool late;                   /* the newest verified backup is too old */
     struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */
+    int64_t synced_ms;           /* see struct backup_sync */
     struct backup_gap gap;       /* in the archive; zero: none */
     uint64_t made;               /* since start, like failures */
     uint64_t failures;           /* of backups and archives */

@@ -61,6 +61,7 @@ static int poll_command(struct backup_sync *sync, int64_t now_ms, struct err *er
         retry_later(sync, now_ms);
     } else if (!sync->is_history) {
         sync->trouble = (struct err){0};
+        sync->synced_ms = sync->syncing_ms != 0 ? sync->syncing_ms : sync->synced_ms;
     }
     return rc;
 }
@@ -99,6 +100,7 @@ static int start_command(struct backup_sync *sync, const struct backup_sync_stat
                          int64_t now_ms, struct err *err)
 {
     uint64_t timeline = read_timeline(sync->folder);
+    enum backup_list_scope scope;
     int list = -1;
     int rc;
 
@@ -114,8 +116,9 @@ static int start_command(struct backup_sync *sync, const struct backup_sync_stat
     sync->next_ms = now_ms + INTERVAL_MIN_MS;
     sync->started_ms = now_ms;
     sync->overdue_ms = now_ms + clamp_interval(sync, OVERDUE_MAX_MS);
-    rc = backup_list_open(&list, sync->folder,
-                          sync->is_history ? BACKUP_LIST_HISTORY : state->scope, err);
+    scope = sync->is_history ? BACKUP_LIST_HISTORY : state->scope;
+    sync->syncing_ms = scope != BACKUP_LIST_HISTORY ? state->wall_ms : 0;
+    rc = backup_list_open(&list, sync->folder, scope, err);
     /* A command that does not name the list may not need it. */
     if (rc == 0 || strstr(sync->command, BACKUP_LIST_VARIABLE) == NULL) {
         rc = backup_pipe_start(&sync->run, sync->command, sync->folder, list, err);

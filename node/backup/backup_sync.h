@@ -14,6 +14,7 @@
 struct backup_sync_state {
     uint64_t made; /* full backups so far */
     enum backup_list_scope scope;
+    int64_t wall_ms; /* the current Unix time */
 };
 
 struct backup_sync {
@@ -30,6 +31,8 @@ struct backup_sync {
     uint64_t timeline;  /* the newest that a copy's history has; 0 for a new directory */
     bool is_history;    /* the last run lists only the history */
     int64_t next_ms;    /* earliest next run, monotonic clock */
+    int64_t syncing_ms; /* Unix time of the last run's start; 0: it lists no backups */
+    int64_t synced_ms;  /* the last nonzero syncing_ms of a successful run, or 0 */
 };
 
 /* Returns a negative code if the command failed, in which case it will be retried, and

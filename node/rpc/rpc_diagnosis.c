@@ -260,6 +260,7 @@ static void fill_backup(struct call *call, Kvd__V1__ReportResponse *reply)
     if (news->on) {
         backup_status_text(news, reply->wall_ms, text);
         reply->backup = arena_text(&call->arena, text);
+        reply->backup_sync_ms = news->synced_ms;
         reply->backup_fails = news->late || news->trouble[0] != '\0';
     }
     if (news->gap.first != 0) {

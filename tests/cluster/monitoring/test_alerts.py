@@ -5,6 +5,8 @@ Prometheus fires the alerts for injected faults."""
 import json
 import os
 import re
+import subprocess
+import tempfile
 import unittest
 
 from tests.harness import alert_faults, kvctl, ports, report
@@ -84,6 +86,42 @@ class Alerts(unittest.TestCase):
             self.wait(prometheus, {"KvdMemberDown", "KvdMajorityAtRisk"})
             cluster.members[1].kill()
             self.wait(prometheus, {"KvdNoLeader"})
+
+    @unittest.skipUnless(os.environ.get("LONG") and is_kvd(), "for make soak: fetches Prometheus")
+    def test_the_dashboard_shows_a_real_cluster(self):
+        panels = {panel["title"]: panel["targets"]
+                  for panel in json.loads(text_of("dashboard.json"))["panels"]}
+        backups = self.enterContext(tempfile.TemporaryDirectory())
+        cluster = self.enterContext(Cluster("dashboard", options={
+            "--backup-dir": backups, "--backup-sync": "/bin/true"})).start_and_wait()
+        prometheus = scrape(cluster.members)
+        self.addCleanup(prometheus.close)
+
+        def series(title):
+            return [one for target in panels[title] for one in prometheus.query(
+                target["expr"].replace("$job", "kvd").replace("$__rate_interval", "5m"))]
+
+        def values(title):
+            return [float(one["value"][1]) for one in series(title)]
+
+        eventually("three members", lambda: values("Members with a leader") == [3], 60, 0.3)
+        with subprocess.Popen(kvctl.command(cluster.members, "lock", "l"),
+                              stdout=subprocess.DEVNULL) as holder:
+            try:
+                eventually("a lock", lambda: values("Lock holders and waiters") == [1, 0], 60, 0.3)
+            finally:
+                holder.kill()
+        kvctl.run(cluster.members, "get", "k", "--rev", "999999")
+        for code in ("Canceled", "OutOfRange"):
+            eventually(code, lambda: prometheus.query(
+                'rate(grpc_server_handled_total{grpc_code="%s"}[5m]) > 0' % code), 60, 0.3)
+        self.assertEqual({one["metric"]["grpc_code"]
+                          for one in series("Failed requests per second")}, {"OutOfRange"})
+        eventually("an off-site copy", lambda: values("Off-site copy age"), 60, 0.3)
+        self.assertEqual([title for title in panels if not series(title)],
+                         ["Time to certificate expiry"])
+        cluster.members[2].kill()
+        eventually("a member is down", lambda: values("Members down") == [1], 60, 0.3)
 
     def wait(self, prometheus, names):
         eventually("firing: " + ", ".join(sorted(names)), lambda: names <= prometheus.firing(), 60)

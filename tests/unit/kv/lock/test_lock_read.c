@@ -97,6 +97,38 @@ static void check_list(const char *prefix)
     cr_assert(res == NULL || !res->more);
 }
 
+static void check_totals(void)
+{
+    uint64_t holders = 0, entries = 0;
+    struct kv_stats stats;
+
+    for (size_t name = 0; name < ARRAY_LEN(names); name++) {
+        holders += first_of(name) != NULL;
+        for (size_t i = 0; i < LEASES; i++) {
+            entries += model[name][i].token != 0;
+        }
+    }
+    kv_get_stats(fx.kv, &stats);
+    cr_assert_eq(stats.lock_holders, holders);
+    cr_assert_eq(stats.lock_waiters, entries - holders);
+}
+
+Test(lock_read, an_older_key_that_displaces_the_holder_is_counted_once)
+{
+    struct kv_stats stats;
+
+    fixture_open(&fx);
+    grant_leases(&fx, 2);
+    hand_put(&fx, "l/1", 0);
+    hand_put(&fx, "l/2", 2);
+    hand_put(&fx, "l/1", 1);
+
+    kv_get_stats(fx.kv, &stats);
+    cr_assert_eq(stats.lock_holders, 1);
+    cr_assert_eq(stats.lock_waiters, 1);
+    fixture_close(&fx);
+}
+
 Test(lock_read, random_changes_match_a_model)
 {
     fixture_open(&fx);
@@ -114,6 +146,7 @@ Test(lock_read, random_changes_match_a_model)
         }
         check_hold(name, hold);
         check_leader(name);
+        check_totals();
         check_list(names[draw(ARRAY_LEN(names))]);
     }
     fixture_close(&fx);

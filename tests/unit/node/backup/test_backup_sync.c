@@ -87,6 +87,32 @@ Test(backup_sync, runs_once_per_change_at_a_limited_rate)
     cr_assert_eq(runs(), 3);
 }
 
+Test(backup_sync, only_a_successful_copy_of_backups_is_dated)
+{
+    static const struct {
+        const char *command;
+        enum backup_list_scope scope;
+        int64_t synced_ms;
+    } steps[] = {
+        {"false", BACKUP_LIST_ALL, 0},     {"true", BACKUP_LIST_ALL, 2000},
+        {"false", BACKUP_LIST_ALL, 2000},  {"true", BACKUP_LIST_HISTORY, 2000},
+        {"true", BACKUP_LIST_PIPED, 5000},
+    };
+    struct backup_sync sync = {.folder = folder};
+
+    for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++) {
+        int64_t now_ms = (int64_t)i * 60000;
+
+        sync.command = steps[i].command;
+        state.scope = steps[i].scope;
+        state.wall_ms = (int64_t)(i + 1) * 1000;
+        cr_assert_eq(step(&sync, i, now_ms), 0);
+        state.wall_ms++;
+        finish(&sync, i, now_ms);
+        cr_assert_eq(sync.synced_ms, steps[i].synced_ms, "step %zu", i);
+    }
+}
+
 Test(backup_sync, an_overdue_command_is_reported_until_it_succeeds)
 {
     const int64_t hour_ms = 3600000;
