@@ -63,6 +63,7 @@ extern const struct command command_lock_show;
 extern const struct command command_lock_release;
 extern const struct command command_elect;
 extern const struct command command_why;
+extern const struct command command_status;
 extern const struct command command_doctor;
 extern const struct command command_top;
 extern const struct command command_console;

@@ -322,6 +322,7 @@ const struct command *const commands[] = {
     &command_lock_release,
     &command_elect,
     &command_why,
+    &command_status,
     &command_doctor,
     &command_top,
     &command_console,

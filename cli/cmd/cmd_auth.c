@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cli/cmd/coverage.h"
 #include "cli/command.h"
+#include "cli/permissions.h"
 #include "cli/print/print_auth.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
@@ -103,32 +103,6 @@ struct check_options {
 };
 
 #define FIELD(name) offsetof(struct check_options, name)
-
-/* The permissions of all roles of a user; *is_root: it has the role root. */
-static int gather(struct session *session, const char *user, struct coverage *coverage,
-                  bool *is_root, struct err *err)
-{
-    Etcdserverpb__AuthUserGetRequest who = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
-    Etcdserverpb__AuthUserGetResponse *found;
-    int rc;
-
-    who.name = (char *)user;
-    rc = session_call(session, &client_user_get, &who.base, &found, err);
-    for (size_t i = 0; rc == 0 && i < found->n_roles && !*is_root; i++) {
-        Etcdserverpb__AuthRoleGetRequest what = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
-        Etcdserverpb__AuthRoleGetResponse *role;
-
-        *is_root = strcmp(found->roles[i], "root") == 0;
-        what.role = found->roles[i];
-        if (!*is_root) {
-            rc = session_call(session, &client_role_get, &what.base, &role, err);
-        }
-        for (size_t k = 0; rc == 0 && !*is_root && k < role->n_perm; k++) {
-            coverage_add(coverage, &session->arena, found->roles[i], role->perm[k]);
-        }
-    }
-    return rc;
-}
 
 static void print_grants(FILE *out, const struct coverage *coverage)
 {
@@ -256,7 +230,8 @@ static enum exit_code run_check(struct session *session, const void *values,
                         err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = gather(session, args[0], &coverage, &is_root, err);
+    rc = permissions_gather(session_client(session), args[0], &session->arena, &coverage,
+                            &is_root, err);
     if (rc != 0) {
         return exit_code_of(rc);
     }

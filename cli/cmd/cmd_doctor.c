@@ -9,6 +9,7 @@
 #include "cli/command.h"
 #include "cli/doctor/certificates.h"
 #include "cli/doctor/checkup.h"
+#include "cli/doctor/diagnosis.h"
 #include "cli/doctor/releases.h"
 #include "cli/doctor/replaced_cluster.h"
 #include "cli/doctor/restorable.h"
@@ -38,35 +39,14 @@ static size_t count_responses(const struct sources *sources)
     return n;
 }
 
-/* etcd and older kvd versions respond without a report. */
-static bool lacks_report(const struct source *source)
-{
-    const struct checkup *checkup = source->answer;
-
-    return source->rc == 0 && (checkup == NULL || checkup->report == NULL);
-}
-
 static size_t count_without_report(const struct sources *sources)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < sources->n; i++) {
-        n += lacks_report(&sources->items[i]);
+        n += diagnosis_lacks_report(&sources->items[i]);
     }
     return n;
-}
-
-static void print_without_report(const struct sources *sources)
-{
-    for (size_t i = 0; i < sources->n; i++) {
-        if (lacks_report(&sources->items[i]) &&
-            checkup_of(&sources->items[i])->failure.err.code == 0) {
-            fprintf(stderr,
-                    "%s provides no health report (etcd or an earlier kvd): its disk, "
-                    "clock and peer links were not checked\n",
-                    sources->items[i].name);
-        }
-    }
 }
 
 /* ---- formats ---- */
@@ -134,15 +114,8 @@ static void print_recoveries(struct printer *p, const struct sources *sources)
 static void print_text(struct printer *p, const struct sources *sources,
                        const struct findings *findings)
 {
-    size_t n_problems = findings_count_problems(findings);
-
     for (size_t i = 0; i < findings->n; i++) {
-        const struct finding *finding = &findings->items[i];
-
-        const char *end = strchr(".?!", finding->text[strlen(finding->text) - 1]);
-
-        fprintf(p->out, "%s%s%s %s\n", i < n_problems ? "" : "Warning: ", finding->text,
-                end != NULL ? "" : ".", finding->advice);
+        diagnosis_print_finding(p->out, findings, i);
     }
     if (findings->n == 0 && sources->members != NULL) {
         fprintf(p->out, "%s: %zu of %zu members responded.\n",
@@ -157,71 +130,7 @@ static void print_text(struct printer *p, const struct sources *sources,
     print_backups(p, sources);
     restorable_print(sources, p->out);
     fflush(p->out);
-    print_without_report(sources);
-}
-
-static void write_findings(struct json *j, const char *name,
-                           const struct findings *findings, size_t first, size_t end)
-{
-    json_name(j, name);
-    json_open_array(j);
-    for (size_t i = first; i < end; i++) {
-        json_open_object(j);
-        json_name(j, "kind");
-        json_text(j, slice_str(finding_name(findings->items[i].kind)));
-        json_name(j, "text");
-        json_text(j, slice_str(findings->items[i].text));
-        json_name(j, "advice");
-        json_text(j, slice_str(findings->items[i].advice));
-        json_close_object(j);
-    }
-    json_close_array(j);
-}
-
-static void write_recoveries(struct json *j, const struct sources *sources)
-{
-    const struct source *source = sources_find_recovered(sources);
-    char when[MOMENT_TEXT_MAX];
-
-    json_name(j, "recoveries");
-    json_open_array(j);
-    for (size_t i = 0; source != NULL && i < source->n_recoveries; i++) {
-        moment_text(source->recoveries[i]->at_ms, when);
-        json_open_object(j);
-        json_name(j, "at");
-        json_text(j, slice_str(when));
-        json_name(j, "from");
-        json_text(
-            j, slice_str(source->recoveries[i]->from_survivor ? "survivor" : "backup"));
-        json_name(j, "revision");
-        json_int(j, source->recoveries[i]->revision);
-        json_close_object(j);
-    }
-    json_close_array(j);
-}
-
-static void print_json(struct printer *p, const struct sources *sources,
-                       const struct findings *findings)
-{
-    size_t n_problems = findings_count_problems(findings);
-    struct json *j = &p->json;
-
-    write_findings(j, "findings", findings, 0, n_problems);
-    write_findings(j, "warnings", findings, n_problems, findings->n);
-    if (findings->skipped != NULL) {
-        json_name(j, "skipped");
-        json_text(j, slice_str(findings->skipped));
-    }
-    json_name(j, "without_report");
-    json_open_array(j);
-    for (size_t i = 0; i < sources->n; i++) {
-        if (lacks_report(&sources->items[i])) {
-            json_text(j, slice_str(sources->items[i].name));
-        }
-    }
-    json_close_array(j);
-    write_recoveries(j, sources);
-    restorable_write_json(sources, j);
+    diagnosis_print_without_report(sources);
 }
 
 /* ---- the command ---- */
@@ -232,8 +141,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     struct printer *p = &session->printer;
     struct findings findings = {0};
     struct sources sources;
-    size_t n;
-    enum exit_code code = EXIT_OK;
+    enum exit_code code;
 
     (void)values;
     (void)args;
@@ -241,27 +149,19 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     if (session_discover(session, err) != 0) {
         return exit_code_of(err->code);
     }
-    sources_open(&sources, session, checkup_collect, NULL);
-    checkup_evaluate(&sources, wall_clock_ms(), &findings);
-    replaced_cluster_check(&sources, session, &findings);
-    certificates_check(&sources, session->settings.cert, session->renewal != NULL,
-                       &findings);
+    diagnosis_run(session, &sources, &findings);
     releases_check(&sources, &findings);
     if (findings.skipped != NULL && findings_count_problems(&findings) == 0) {
         fprintf(stderr, "%s\n", findings.skipped);
     }
     findings_sort(&findings);
     if (print_json_open(p, sources.members != NULL ? sources.members->header : NULL)) {
-        print_json(p, &sources, &findings);
+        diagnosis_write_json(p, &sources, &findings);
         print_json_close(p);
     } else {
         print_text(p, &sources, &findings);
     }
-    n = findings_count_problems(&findings);
-    if (n > 0) {
-        code = command_fail(err, sources.members != NULL ? EXIT_ERROR : EXIT_CONNECTION,
-                            "%zu problem%s found", n, n > 1 ? "s" : "");
-    }
+    code = diagnosis_exit_code(&sources, &findings, err);
     findings_close(&findings);
     sources_close(&sources);
     return code;

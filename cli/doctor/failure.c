@@ -6,7 +6,7 @@
 #include "api/status.h"
 #include "base/mem.h"
 
-static bool is_fault(const struct failure *failure)
+bool failure_is_fault(const struct failure *failure)
 {
     int code = failure->grpc_code;
 
@@ -22,7 +22,7 @@ void failure_record(struct failure *failure, const struct source *source,
 {
     int code = err->code == ERR_REFUSED ? client_status_code(source->client) : GRPC_OK;
 
-    if (code != GRPC_UNIMPLEMENTED && !is_fault(failure)) {
+    if (code != GRPC_UNIMPLEMENTED && !failure_is_fault(failure)) {
         *failure = (struct failure){.subject = subject, .err = *err, .grpc_code = code};
     }
 }
@@ -57,7 +57,7 @@ static void add_skipped(const struct failure *failure, struct findings *out)
 void failure_report(const struct failure *failure, const struct source *source,
                     struct findings *out)
 {
-    if (is_fault(failure)) {
+    if (failure_is_fault(failure)) {
         findings_add(out, FINDING_REQUEST,
                      mem_printf("a request to %s for %s failed: %s", source->name,
                                 failure->subject, failure->err.text));

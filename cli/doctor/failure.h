@@ -12,6 +12,9 @@ struct failure {
     int grpc_code;       /* after ERR_REFUSED */
 };
 
+/* Whether a request has failed because of the cluster, as by a timeout. */
+bool failure_is_fault(const struct failure *failure);
+
 /* Records the error of the calling thread's last request. Of several, `failure` keeps the
  * first that is the cluster's fault. A method that the server lacks is no failure. */
 void failure_record(struct failure *failure, const struct source *source,

@@ -10,4 +10,8 @@
  * its own failure is reported (failure.h) only if they found no problem. */
 void releases_check(const struct sources *sources, struct findings *out);
 
+/* The same checks for the keys that start with `within`. The caller reports a failure. */
+int releases_check_within(struct client *client, struct slice within,
+                          struct findings *out, struct err *err);
+
 #endif

@@ -337,6 +337,9 @@ static int print_result(struct installation *in, const char *repair, struct err 
     if (!r->done) {
         fflush(stdout);
         member_config_warn_of_backups(in);
+        if (in->goal != GOAL_JOIN) { /* on stderr, because scripts read stdout */
+            fputs("\nTo check the running cluster, use kvctl status.\n", stderr);
+        }
     }
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {
         return err_set(err, ERR_IO, "cannot print the result: %s; repeat this command",

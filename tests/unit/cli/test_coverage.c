@@ -1,5 +1,5 @@
 /* Permissions together, and the ranges that they cover. */
-#include "cli/cmd/coverage.h"
+#include "cli/coverage.h"
 
 #include <criterion/criterion.h>
 
