@@ -15,6 +15,7 @@
 #include "cli/context_mark.h"
 #include "cli/context_warn.h"
 #include "cli/deferred_exec.h"
+#include "cli/denial.h"
 #include "cli/etcd_names.h"
 #include "cli/help.h"
 #include "cli/lib/refusal.h"
@@ -98,13 +99,20 @@ static enum exit_code dispatch(struct session *session, const struct command *co
                                void *options, const char **args, size_t n_args,
                                struct err *err)
 {
+    enum exit_code code;
+
     if (!command->offline) {
         session->mark = context_mark_new(&session->settings);
         auto_renew_open(session);
     }
-    return etcd_name != NULL
-               ? etcd_names_run(etcd_name, session, command, options, args, n_args, err)
-               : command->run(session, options, args, n_args, err);
+    if (etcd_name != NULL) {
+        return etcd_names_run(etcd_name, session, command, options, args, n_args, err);
+    }
+    code = command->run(session, options, args, n_args, err);
+    if (code != EXIT_OK) {
+        denial_explain(session, err);
+    }
+    return code;
 }
 
 static enum exit_code run_command(struct session *session, const struct command *command,

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/context_mark.h"
+#include "cli/denial.h"
 #include "cli/errors.h"
 #include "cli/exit.h"
 #include "cli/lib/kvd_parts.h"
@@ -289,6 +290,7 @@ struct client *session_client_of(struct session *session,
     if (client_open(&options, &client, &err) != 0) {
         die(&err);
     }
+    client_on_refusal(client, denial_record, session);
     return client;
 }
 
@@ -328,6 +330,7 @@ enum exit_code session_kvd(struct session *session, struct kvd_client **out,
         if (rc != 0) {
             return session_kvd_exit_code(err_from_public(err, rc, &error));
         }
+        client_on_refusal(kvd_inner(session->kvd), denial_record, session);
         client_expect(kvd_inner(session->kvd), session->parent, report_cut_off);
         context_mark_apply(session->mark, kvd_inner(session->kvd));
         auto_renew_start(session);

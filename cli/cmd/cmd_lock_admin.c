@@ -4,15 +4,18 @@
 
 #include "api/status.h"
 #include "base/mem.h"
+#include "cli/admin/lock_list.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/need_kvd.h"
+#include "cli/permissions.h"
 
 struct admin_options {
     int64_t limit;
     int64_t token;
     const char *reason;
     bool yes;
+    bool readable;
 };
 
 #define FIELD(name) offsetof(struct admin_options, name)
@@ -33,73 +36,55 @@ static int call(struct session *session, const struct client_method *method,
 
 /* ---- list ---- */
 
-/* Adds the locks of a page to those before, which are part of the first page. */
-static void append_page(struct session *session, Kvd__V1__LockListResponse *all,
-                        const Kvd__V1__LockListResponse *page)
-{
-    size_t n = all->n_locks + page->n_locks;
-    Kvd__V1__LockSummary **locks = arena_alloc(&session->arena, n * sizeof(*locks));
-
-    memcpy(locks, all->locks, all->n_locks * sizeof(*locks));
-    memcpy(locks + all->n_locks, page->locks, page->n_locks * sizeof(*locks));
-    all->locks = locks;
-    all->n_locks = n;
-    all->more = page->more;
-}
-
-/* All pages, up to the limit. */
-static int read_list(struct session *session, const char *prefix, int64_t limit,
-                     Kvd__V1__LockListResponse **all, struct err *err)
-{
-    Kvd__V1__LockListRequest request = KVD__V1__LOCK_LIST_REQUEST__INIT;
-    int rc;
-
-    request.prefix = binary_of_text(prefix);
-    request.limit = limit;
-    rc = call(session, &client_lock_list, &request.base, all, err);
-    while (rc == 0 && (*all)->more && (*all)->n_locks > 0 &&
-           (limit == 0 || (int64_t)(*all)->n_locks < limit)) {
-        Kvd__V1__LockListResponse *page;
-
-        request.after = (*all)->locks[(*all)->n_locks - 1]->name;
-        request.limit = limit > 0 ? limit - (int64_t)(*all)->n_locks : 0;
-        rc = call(session, &client_lock_list, &request.base, &page, err);
-        if (rc == 0) {
-            append_page(session, *all, page);
-        }
-    }
-    return rc;
-}
-
 static enum exit_code run_list(struct session *session, const void *values,
                                const char **args, size_t n_args, struct err *err)
 {
     const struct admin_options *options = values;
-    Kvd__V1__LockListResponse *res;
-    int rc;
+    struct lock_query query = {.prefix = slice_str(n_args > 0 ? args[0] : ""),
+                               .limit = options->limit};
+    struct coverage readable = {0};
+    Kvd__V1__LockListResponse res;
+    int rc = 0;
 
     if (options->limit < 0) {
         return command_fail(err, EXIT_ARGUMENTS, "--limit must be at least 1");
     }
-    rc = read_list(session, n_args > 0 ? args[0] : "", options->limit, &res, err);
+    if (options->readable) {
+        query.readable = &readable;
+        rc = permissions_readable(session, session_client(session), &readable, err);
+    }
     if (rc == 0) {
-        print_locks(&session->printer, res);
+        rc = lock_list_read(session_client(session), &query, &session->arena, &res, err);
+    }
+    if (rc == ERR_REFUSED) {
+        rc = need_kvd(session, "inspecting locks", err);
+    }
+    if (rc == 0) {
+        print_locks(&session->printer, &res);
+    } else if (!options->readable) {
+        permissions_suggest_readable(err);
     }
     return exit_code_of(rc);
 }
 
 static const struct option_spec list_specs[] = {
     {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "list at most N locks"},
+    {"readable", 0, OPTION_FLAG, FIELD(readable), NULL,
+     "list only the locks under prefixes that you may read"},
 };
 
 const struct command command_lock_list = {
     .name = "lock list",
     .args = "[PREFIX]",
     .summary = "list active locks and elections",
-    .details = "Prints one line for each lock whose name starts with PREFIX: its mode,\n"
-               "the number of holders and waiters, and the first holder. Includes locks\n"
-               "of etcd clients and election candidates. Use -w table for columns or -w\n"
-               "json for all details.\n",
+    .details =
+        "Prints one line for each lock whose name starts with PREFIX: its mode,\n"
+        "the number of holders and waiters, and the first holder. Includes locks\n"
+        "of etcd clients and election candidates. Use -w table for columns or -w\n"
+        "json for all details.\n\n"
+        "You need read permission on all of PREFIX, unless you pass --readable.\n\n"
+        "Example:\n"
+        "  kvctl lock list --readable\n",
     .specs = list_specs,
     .n_specs = ARRAY_LEN(list_specs),
     .options_size = sizeof(struct admin_options),

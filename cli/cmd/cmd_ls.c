@@ -9,9 +9,11 @@
 #include "base/mem.h"
 #include "base/prefix.h"
 #include "cli/command.h"
+#include "cli/denial.h"
 #include "cli/files/layout.h"
 #include "cli/history/at_option.h"
 #include "cli/pages.h"
+#include "cli/permissions.h"
 #include "cli/print/print_ops.h"
 
 /* Reading so many keys costs about as much as one more request. */
@@ -19,6 +21,7 @@
 
 struct options {
     bool tree;
+    bool readable;
     int64_t depth;
     int64_t rev;
     const char *at;
@@ -31,12 +34,15 @@ static const struct option_spec specs[] = {
     {"depth", 0, OPTION_NUMBER, FIELD(depth), "N", "list N levels as an indented tree"},
     {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "list the keys as of revision N"},
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
+    {"readable", 0, OPTION_FLAG, FIELD(readable), NULL,
+     "list only the keys that you may read"},
 };
 
 static const struct options defaults = {.depth = INT64_MIN};
 
 struct listing {
     struct printer *printer;
+    struct coverage *readable; /* NULL without --readable */
     size_t prefix_len;
     int64_t depth;
     struct arena arena;
@@ -95,6 +101,12 @@ static bool add_key(struct listing *l, struct slice key)
     return true;
 }
 
+static bool is_past_end(ProtobufCBinaryData key, ProtobufCBinaryData range_end)
+{
+    return !slice_eq(api_slice(range_end), slice_of("", 1)) &&
+           slice_cmp(api_slice(key), api_slice(range_end)) >= 0;
+}
+
 /* Sets range->revision to the revision that was listed. */
 static int list(struct listing *l, struct client *client,
                 Etcdserverpb__RangeRequest *range, struct err *err)
@@ -118,11 +130,33 @@ static int list(struct listing *l, struct client *client,
             struct key_range directory = key_range_of_prefix(l->last, &l->arena);
             uint64_t entries = l->entries > before ? l->entries - before : 1;
 
+            if (is_past_end(directory.range_end, range->range_end)) {
+                break; /* a permission can end inside a directory */
+            }
             pages_skip_to(&pages, api_slice(directory.range_end),
                           (int64_t)entries * KEYS_PER_REQUEST);
         }
     }
     pages_close(&pages);
+    return rc;
+}
+
+/* Lists the keys or their readable parts. All parts share the request's revision. */
+static int list_parts(struct listing *l, struct session *session, struct key_range keys,
+                      Etcdserverpb__RangeRequest *range, struct err *err)
+{
+    const struct key_range *parts = &keys;
+    size_t n = 1;
+    int rc = 0;
+
+    if (l->readable != NULL) {
+        parts = coverage_readable_ranges(l->readable, &keys, &session->arena, &n);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        range->key = parts[i].key;
+        range->range_end = parts[i].range_end;
+        rc = list(l, session_client(session), range, err);
+    }
     return rc;
 }
 
@@ -137,20 +171,20 @@ static int list_path(struct listing *l, struct session *session, struct slice pa
     struct err ignored;
     int rc;
 
-    range.key = keys.key;
-    range.range_end = keys.range_end;
     range.revision = rev;
     range.keys_only = true;
     l->prefix_len = prefix.len;
-    rc = list(l, session_client(session), &range, err);
+    rc = list_parts(l, session, keys, &range, err);
     if (open && l->entries == 0 && (rc == 0 || rc == ERR_REFUSED)) {
         /* A role may cover only the directory, or only the key. */
+        struct key_range key = {.key = api_bytes(path)};
         int key_rc;
 
-        range.key = api_bytes(path);
-        range.range_end.len = 0;
         l->prefix_len = path.len;
-        key_rc = list(l, session_client(session), &range, rc == 0 ? err : &ignored);
+        key_rc = list_parts(l, session, key, &range, rc == 0 ? err : &ignored);
+        if (rc != 0) {
+            denial_record_read(session, keys, err); /* err is about the directory */
+        }
         rc = l->entries > 0 || rc == 0 ? key_rc : rc;
     }
     return rc;
@@ -165,6 +199,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
                         .depth = options->depth,
                         .arena = {.max = LIMIT_CLIENT_ARENA}};
     int64_t rev = options->rev;
+    struct coverage readable = {0};
     enum exit_code code;
 
     if (l.depth == defaults.depth) {
@@ -174,10 +209,22 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_ARGUMENTS, "--depth and --rev must be at least 1");
     }
     code = at_option_take(session, options->at, &rev, err);
+    if (code == EXIT_OK && options->readable) {
+        l.readable = &readable;
+        code = exit_code_of(
+            permissions_readable(session, session_client(session), &readable, err));
+    }
     if (code == EXIT_OK) {
         code = exit_code_of(list_path(&l, session, slice_str(path), rev, err));
     }
     arena_close(&l.arena);
+    if (code != EXIT_OK && !options->readable) {
+        permissions_suggest_readable(err);
+    }
+    if (code == EXIT_OK && l.entries == 0 && options->readable) {
+        return command_fail(err, EXIT_CONDITION, "there are no readable keys%s%s",
+                            *path != '\0' ? " at " : "", path);
+    }
     if (code == EXIT_OK && l.entries == 0) {
         return *path == '\0' ? command_fail(err, EXIT_CONDITION, "there are no keys")
                              : command_fail(err, EXIT_CONDITION,
@@ -199,9 +246,12 @@ const struct command command_ls = {
         "directories directly under PREFIX/, at one revision. Directories end\n"
         "with a slash; their contents are skipped, however large. Exits with code\n"
         "4 if PREFIX is neither a directory nor a key.\n\n"
+        "You need read permission on the whole directory, unless you pass\n"
+        "--readable.\n\n"
         "Examples:\n"
         "  kvctl ls /app\n"
-        "  kvctl ls / --depth 2\n",
+        "  kvctl ls / --depth 2\n"
+        "  kvctl ls / --readable\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -180,6 +180,8 @@ const struct client_method client_resign =
 
 struct client {
     atomic_bool asked_origin;
+    client_refusal_cb on_refusal; /* or NULL */
+    void *refusal_owner;
     struct client_options options;
     struct endpoint *endpoints;
     struct tls *tls; /* NULL: no endpoint speaks it */
@@ -292,6 +294,9 @@ static int run(struct client *client, struct client_request *request, struct buf
     rc = call_run(client, request, slice_of(packed, size), answer, err);
     free(packed);
     last_status = request->grpc_code;
+    if (rc == ERR_REFUSED && err != NULL && client->on_refusal != NULL) {
+        client->on_refusal(client->refusal_owner, request->message, err);
+    }
     return rc;
 }
 
@@ -352,6 +357,12 @@ int client_status_code(const struct client *client)
 {
     (void)client;
     return last_status;
+}
+
+void client_on_refusal(struct client *client, client_refusal_cb cb, void *owner)
+{
+    client->on_refusal = cb;
+    client->refusal_owner = owner;
 }
 
 uint64_t client_history(const struct client *client)

@@ -165,6 +165,13 @@ int err_set_cause(struct err *err, int code, int cause, const char *format, ...)
     return code;
 }
 
+const char *refusal_after_quote(const struct err *err, const struct err *quoted)
+{
+    const char *at = strstr(err->text, quoted->text);
+
+    return at != NULL ? at + strlen(quoted->text) : NULL;
+}
+
 int cause_merge(int earlier, int later)
 {
     return later | ((later & CAUSE_REFUSAL) != 0 ? earlier & ~CAUSE_REFUSAL : earlier);

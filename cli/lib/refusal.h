@@ -64,6 +64,9 @@ bool refusal_txn_too_large(int rc, const struct err *err);
 int err_set_cause(struct err *err, int code, int cause, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
+/* Returns what follows the whole text of `quoted` in err, or NULL if err lacks it. */
+const char *refusal_after_quote(const struct err *err, const struct err *quoted);
+
 /* The cause of an error that lists both. */
 int cause_merge(int earlier, int later);
 

@@ -4,6 +4,7 @@
  * What can fail: the command (its code is told, and the event is not noted as handled);
  * the state file; the watch itself. */
 #include "cli/run/watch_run.h"
+#include "cli/denial.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -125,7 +126,11 @@ enum exit_code watching_start(struct watching *w, struct kvd_watch **out, struct
     if (rc == KVD_COMPACTED) {
         return watching_lost(w, error.text, err);
     }
-    return rc == 0 ? code : session_kvd_exit_code(err_from_public(err, rc, &error));
+    if (rc != 0) {
+        code = session_kvd_exit_code(err_from_public(err, rc, &error));
+        denial_record_read(w->session, w->range, err);
+    }
+    return code;
 }
 
 void watching_close(struct watching *w)

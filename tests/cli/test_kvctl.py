@@ -382,7 +382,7 @@ class Arguments(Case):
     def test_words_of_other_tools_lead_somewhere(self):
         self.assertEqual(self.out("member", "ls"), self.out("member", "list"))
         self.assertIn(b"kvctl version", self.out("--version"))
-        for words, meant in ((["status"], "endpoint status"), (["unlock", "x"], "lock release"),
+        for words, meant in ((["leader"], "endpoint status"), (["unlock", "x"], "lock release"),
                              (["restore"], "kvd init --from"), (["join"], "kvd join"),
                              (["keys"], "ls"), (["get", "x", "-o", "json"], "--write-out")):
             self.fails(ARGUMENTS, meant, *words)
