@@ -49,7 +49,7 @@ static const struct {
      "  121  lock, elect: not acquired within --wait, or immediately with --try\n"
      "  122  lock, elect: lock or leadership lost before the command or wait finished\n"
      "  128  invalid command line\n\n"
-     "When lock, elect or reload runs a command, kvctl exits with that\n"
+     "When lock, elect, env or reload runs a command, kvctl exits with that\n"
      "command's exit code: 128 plus the signal number if it was killed, 126 if\n"
      "it is not executable, and 127 if it was not found. kvctl prints its own\n"
      "errors on stderr with the prefix \"Error:\".\n"},
@@ -82,7 +82,7 @@ static const struct {
      "ignored, so their credentials are never sent to another cluster. kvctl\n"
      "warns if a variable overrides a context, and if the credentials of a\n"
      "named context are used for endpoints that it does not list.\n\n"
-     "A command that lock, elect, watch or reload runs inherits the endpoints,\n"
+     "A command that lock, elect, env, watch or reload runs inherits the endpoints,\n"
      "TLS options and user in KVCTL_INHERITED_* variables, unless it names\n"
      "another context or other endpoints. A password from the command line or\n"
      "the terminal is not passed on.\n\n"
