@@ -130,6 +130,10 @@ state == "top" && NF {
 /^(Options|Global options):$/ { title(".SH", "OPTIONS"); next }
 /^Examples?:$/ { title(".SH", "EXAMPLES"); next }
 /^[A-Z][A-Z ]*:$/ { title(".SH", substr($0, 1, length($0) - 1)); next }
+/^[A-Z][a-z ]*:$/ && of_command && section == 8 { # kvd init, join and supervise
+    title(".SH", toupper(substr($0, 1, length($0) - 1)))
+    next
+}
 /^[A-Z][A-Za-z, ]*:$/ && !of_command && paragraph {
     title(".SS", substr($0, 1, length($0) - 1))
     next

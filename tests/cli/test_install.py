@@ -82,6 +82,7 @@ class Installed(unittest.TestCase):
         self.assertRegex(page, r"kvctl-lock-list\(1\), .*kvctl\(1\)")
         self.assertRegex(self.manual("kvd.8"), r"\n +--data-dir DIR\n +data directory, ")
         self.assertRegex(self.manual("kvd-init.8"), r"kvd init \[OPTIONS\](?s:.*)--cert-lifetime")
+        self.assertRegex(self.manual("kvd-init.8"), r"EXAMPLES\s+kvd init (?s:.*)RECOVERY\s")
         self.assertIn("kvd-join - add this machine to a cluster", self.manual("kvd-join.8"))
         self.assertRegex(self.manual("kvd.yaml.5"), r"\n +data-dir DIR\n +data directory, ")
         self.assertRegex(self.manual("kvctl.1"), r"EXIT STATUS\n +0  success")
