@@ -49,6 +49,9 @@ func main() {
         _, err = etcd.Put(context.Background(), "/app/etcd", "1")
     }
     if err == nil {
+        err = readAndWrite(context.Background(), client)
+    }
+    if err == nil {
         err = deploy(context.Background(), client)
     }
     if err == nil {
@@ -87,8 +90,8 @@ def build(folder: str) -> None:
         os.mkdir(module)
         for words in (["mod", "init", "app"], ["get", "kvd.invalid/kvd.git/cli/go/kvd"]):
             subprocess.run(["go", *words], cwd=module, env=environment, check=True)
-    functions = "".join(text for heading in ("Connect", "Locks and sessions", "Watches",
-                                             "Scheduled jobs", "Test an application")
+    functions = "".join(text for heading in ("Connect", "Read and write keys", "Locks and sessions",
+                                             "Watches", "Scheduled jobs", "Test an application")
                         for text in examples(heading))
     for name, text in dict(PROGRAMS, locks=MAIN % functions).items():
         source = pathlib.Path(folder, name + ".go")
@@ -148,6 +151,7 @@ class Manual(unittest.TestCase):
         self.assertEqual(self.start("locks", os.path.dirname(login["cert"])).wait(SECONDS), 0)
         self.assertTrue(store.get(b"/app/etcd"))
         self.assertEqual(store.get(b"/app/version").value, b"42")
+        self.assertTrue(self.has_printed("locks", "/app/db/host = db1"))
         self.assertTrue(store.get(b"/app/report"))
         first = self.start("worker", "first")
         wait("the first worker leads", lambda: works(b"first"))
