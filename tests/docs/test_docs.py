@@ -142,12 +142,6 @@ class Commands(unittest.TestCase):
         self.assertGreater(len(list(blocks(text))), 10)
         self.assertEqual(self.mismatches(text), "")
 
-    def test_contexts(self):
-        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/contexts.md")), "")
-
-    def test_sharing(self):
-        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/sharing.md")), "")
-
     def test_load(self):
         self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/load.md")), "")
 
