@@ -385,8 +385,9 @@ enum exit_code import_run(struct session *session, const struct import_options *
     rc = diff_end(&diff, rc, err);
     free(prefix);
     free(folder);
-    if (rc != 0) {
-        return exit_code_of(rc);
+    code = fence_end(session, exit_code_of(rc), err);
+    if (code != EXIT_OK) {
+        return code;
     }
     if (json && !options->dry_run) {
         open_json(session, &import);
@@ -418,6 +419,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     int rc;
 
     (void)n_args;
+    code = code == EXIT_OK ? fence_begin(session, options->fence, err) : code;
     if (code != EXIT_OK) {
         return code;
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/cmd/fence_option.h"
 #include "cli/cmd/load_prune.h"
 #include "cli/command.h"
 #include "cli/history/recover.h"
@@ -43,6 +44,7 @@ static const struct option_spec specs[] = {
      "write nothing if the file causes a warning, such as for an unknown profile"},
     {"ignore-releases", 0, OPTION_FLAG, FIELD(ignore_releases), NULL,
      PREFLIGHT_IGNORE_HELP},
+    {"fence", 0, OPTION_TEXT, FIELD(fence), "NAME:TOKEN", FENCE_HELP},
 };
 
 static const struct {
@@ -56,8 +58,7 @@ static const struct {
     [RECOVER_KEPT] = {"kept", "differs", "with another value kept"},
     [RECOVER_LEASE_ENDED] = {"leases_ended", "no-lease", "without their lease skipped"},
     [RECOVER_LOCK] = {"locks", "skip-lock", "lock or election entries skipped"},
-    [RECOVER_RECORD] = {"records", "skip",
-                        "records of locks or --once-per jobs skipped"},
+    [RECOVER_RECORD] = {"records", "skip", "records of locks or --once-per jobs skipped"},
 };
 
 struct job {
@@ -303,6 +304,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         strcmp(options->leased, "permanent") == 0) {
         drop_leases(&pairs);
     }
+    code = code == EXIT_OK ? fence_begin(session, options->fence, err) : code;
     if (code == EXIT_OK && pairs.format >= LOAD_ENV) {
         code = exit_code_of(find_lock_leases(session, &pairs, err));
     }
@@ -315,7 +317,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         }
     }
     load_pairs_close(&pairs);
-    return code;
+    return fence_end(session, code, err);
 }
 
 const struct command command_load = {

@@ -210,6 +210,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (import_check_options(&edit.import, err) != EXIT_OK) {
         return EXIT_ARGUMENTS;
     }
+    code = fence_begin(session, edit.import.fence, err);
+    if (code != EXIT_OK) {
+        return code;
+    }
     rc = prepare(&edit, err);
     rc = rc == 0 ? edit_file(&edit, interactive, &tree, err) : rc;
     code = exit_code_of(rc);

@@ -90,6 +90,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     import.staged = true;
     if (source_option_open(&source, session, &options->source, err) == 0 &&
         import_check_options(&import, err) == EXIT_OK) {
+        code = fence_begin(session, import.fence, err);
+    }
+    if (code == EXIT_OK) {
         int rc = fetch(
             session_client(source_option_given(&options->source) ? &source : session),
             args[0], n_args > 2 ? args[2] : LAYOUT_CURRENT, &staging, &import,

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/need_kvd.h"
 #include "cli/option.h"
@@ -57,4 +58,41 @@ enum exit_code fence_exit_code(int rc, const struct err *err)
     bool fenced = rc == ERR_REFUSED && refusal_in(err) == REFUSAL_FENCED;
 
     return fenced || rc == ERR_STALE ? EXIT_FENCED : exit_code_of(rc);
+}
+
+enum exit_code fence_begin(struct session *session, const char *text, struct err *err)
+{
+    Etcdserverpb__TxnRequest probe = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnResponse *res;
+    int rc;
+
+    if (text == NULL) {
+        return EXIT_OK;
+    }
+    if (fence_parse(text, &session->arena, &probe.fence, err) != 0) {
+        return EXIT_ARGUMENTS;
+    }
+    rc = fence_check_server(session, probe.fence, err);
+    if (rc != 0) {
+        return fence_exit_code(rc, err);
+    }
+    client_fence_writes(session_client(session), probe.fence);
+    rc = session_call(session, &client_txn_read, &probe.base, &res, err);
+    return fence_exit_code(rc, err);
+}
+
+enum exit_code fence_end(struct session *session, enum exit_code code, struct err *err)
+{
+    static const char lost[] = "the lock is not held with this token";
+
+    if (session->kvd == NULL || !client_was_fenced(session_client(session))) {
+        return code;
+    }
+    if (code == EXIT_OK) {
+        return command_fail(err, EXIT_FENCED, "%s", lost);
+    }
+    if (refusal_in(err) != REFUSAL_FENCED) { /* the cleanup after this error was fenced */
+        err_prefix(err, err->code, "%s", lost);
+    }
+    return EXIT_FENCED;
 }

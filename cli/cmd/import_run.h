@@ -3,6 +3,7 @@
 #ifndef KVD_CLI_CMD_IMPORT_RUN_H
 #define KVD_CLI_CMD_IMPORT_RUN_H
 
+#include "cli/cmd/fence_option.h"
 #include "cli/release/hosts.h"
 #include "cli/release/import.h"
 
@@ -18,6 +19,7 @@
     {"check", 0, OPTION_TEXT, IMPORT_FIELD(check), "COMMAND",                            \
      "store nothing unless COMMAND succeeds; the files are in $KVD_RELOAD_DIR"},         \
     {"wait", 0, OPTION_DURATION, IMPORT_FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},        \
+    {"fence", 0, OPTION_TEXT, IMPORT_FIELD(fence), "NAME:TOKEN", FENCE_HELP},            \
     {"keep", 0, OPTION_NUMBER, IMPORT_FIELD(keep), "N",                                  \
      "keep only the N newest releases, those in use, the rollback target and the one "   \
      "last rolled back"}

@@ -8,6 +8,7 @@
 struct load_command {
     struct load_options file;
     const char *leased;
+    const char *fence;
     bool overwrite;
     bool prune;
     bool skip_existing;

@@ -13,6 +13,8 @@
 #include "base/mem.h"
 #include "cli/lib/call.h"
 #include "cli/lib/lineage.h"
+#include "cli/lib/refusal.h"
+#include "cli/lib/write_fence.h"
 #include "diagnosis.pb-c.h"
 #include "history.pb-c.h"
 #include "lock.pb-c.h"
@@ -58,6 +60,7 @@ const struct client_method client_put = ETCD_WITH_ID("KV", "Put", put_response, 
 const struct client_method client_delete_range =
     ETCD_WITH_ID("KV", "DeleteRange", delete_range_response, false);
 const struct client_method client_txn = ETCD_WITH_ID("KV", "Txn", txn_response, false);
+const struct client_method client_txn_read = ETCD("KV", "Txn", txn_response, true);
 const struct client_method client_compact =
     ETCD_WITH_ID("KV", "Compact", compaction_response, false);
 const struct client_method client_status =
@@ -187,6 +190,8 @@ struct client {
     struct tls *tls; /* NULL: no endpoint speaks it */
     struct io *io;
     bool reads_here;
+    _Atomic(Kvd__V1__Fence *) fence; /* or NULL */
+    atomic_bool was_fenced;
 };
 
 static _Thread_local int last_status;
@@ -280,7 +285,10 @@ static int decode(struct client *client, const struct client_method *method,
 static int run(struct client *client, struct client_request *request, struct buf *answer,
                struct err *err)
 {
-    size_t size = protobuf_c_message_get_packed_size(request->message);
+    union fenced_write copy;
+    const ProtobufCMessage *message =
+        write_fence_add(request->message, atomic_load(&client->fence), &copy);
+    size_t size = protobuf_c_message_get_packed_size(message);
     uint8_t *packed;
     int rc;
 
@@ -290,9 +298,13 @@ static int run(struct client *client, struct client_request *request, struct buf
                        request->method->name, size, LIMIT_CLIENT_SEND);
     }
     packed = mem_alloc(size);
-    protobuf_c_message_pack(request->message, packed);
+    protobuf_c_message_pack(message, packed);
     rc = call_run(client, request, slice_of(packed, size), answer, err);
     free(packed);
+    if (message != request->message && rc == ERR_REFUSED &&
+        refusal_in(err) == REFUSAL_FENCED) {
+        atomic_store(&client->was_fenced, true);
+    }
     last_status = request->grpc_code;
     if (rc == ERR_REFUSED && err != NULL && client->on_refusal != NULL) {
         client->on_refusal(client->refusal_owner, request->message, err);
@@ -351,6 +363,16 @@ int client_call(struct client *client, const struct client_method *method,
 void client_read_here(struct client *client)
 {
     client->reads_here = true;
+}
+
+void client_fence_writes(struct client *client, Kvd__V1__Fence *fence)
+{
+    atomic_store(&client->fence, fence);
+}
+
+bool client_was_fenced(const struct client *client)
+{
+    return atomic_load(&client->was_fenced);
 }
 
 int client_status_code(const struct client *client)

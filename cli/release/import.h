@@ -21,6 +21,7 @@ struct import_options {
     const char *onto;       /* the release that must be current */
     int64_t wait_ms;        /* for hosts to run it; 0: do not wait */
     const char *check;      /* shell command that must succeed; may be NULL */
+    const char *fence;      /* NAME:TOKEN; may be NULL */
     bool strict;            /* warnings are errors */
     bool staged;            /* the tree is a temporary copy, without a marker */
     bool dry_run;           /* nothing is written, differences are printed */
