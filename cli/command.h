@@ -61,6 +61,7 @@ extern const struct command command_lock;
 extern const struct command command_lock_list;
 extern const struct command command_lock_show;
 extern const struct command command_lock_release;
+extern const struct command command_unlock;
 extern const struct command command_elect;
 extern const struct command command_why;
 extern const struct command command_status;

@@ -328,6 +328,7 @@ const struct command *const commands[] = {
     &command_lock_list,
     &command_lock_show,
     &command_lock_release,
+    &command_unlock,
     &command_elect,
     &command_why,
     &command_status,

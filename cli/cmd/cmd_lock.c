@@ -6,11 +6,13 @@
 #include "base/mem.h"
 #include "cli/command.h"
 #include "cli/print/quote.h"
+#include "cli/run/detached_lock.h"
 #include "cli/run/held_lock_options.h"
 #include "cli/run/hold.h"
 
 struct lock_options {
-    struct held_lock_flags tenure;
+    struct held_lock_flags tenure; /* ttl_ms is -1 if it is not given */
+    bool detach;
     bool try;
     bool quiet;
     bool shared;
@@ -28,6 +30,8 @@ static const struct option_spec specs[] = {
      "print no error if the lock is not acquired"},
     {"once-per", 0, OPTION_DURATION, FIELD(once_per_ms), "TIME",
      "start the command on at most one host in each period, e.g. 5m"},
+    {"detach", 0, OPTION_FLAG, FIELD(detach), NULL,
+     "print the fence and exit; the lock is held until kvctl unlock, or for --ttl"},
     TENURE_FLAGS(FIELD(tenure)),
     {"shared", 0, OPTION_FLAG, FIELD(shared), NULL, "acquire a shared (read) lock"},
     {"slots", 0, OPTION_NUMBER, FIELD(slots), "N", "acquire one of N slots (semaphore)"},
@@ -35,12 +39,15 @@ static const struct option_spec specs[] = {
      "owner name shown by lock show (default: the user name)"},
 };
 
-static const struct lock_options defaults = {.tenure = TENURE_FLAGS_DEFAULT,
-                                             .once_per_ms = -1};
+static const struct lock_options defaults = {
+    .tenure = {.ttl_ms = -1, .wait_ms = TENURE_WAIT_FOREVER, .grace_ms = -1},
+    .once_per_ms = -1};
 
 static enum exit_code read_options(const struct lock_options *options, const char *name,
                                    struct held_lock_options *tenure, struct err *err)
 {
+    struct held_lock_flags flags = options->tenure;
+
     if (options->shared && options->slots != 0) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "--shared and --slots are mutually exclusive");
@@ -62,7 +69,8 @@ static enum exit_code read_options(const struct lock_options *options, const cha
         .wait_ms = options->try ? 0 : options->tenure.wait_ms,
         .owner = options->owner,
     };
-    return held_lock_flags_read(&options->tenure, tenure, err);
+    flags.ttl_ms = flags.ttl_ms < 0 ? TENURE_TTL_MS : flags.ttl_ms;
+    return held_lock_flags_read(&flags, tenure, err);
 }
 
 static enum exit_code check_once_per(const struct lock_options *options, bool has_command,
@@ -80,6 +88,23 @@ static enum exit_code check_once_per(const struct lock_options *options, bool ha
     return has_command
                ? EXIT_OK
                : command_fail(err, EXIT_ARGUMENTS, "--once-per needs a command after --");
+}
+
+static enum exit_code check_detach(const struct lock_options *options, bool has_command,
+                                   struct err *err)
+{
+    if (has_command || options->shared || options->slots != 0 ||
+        options->tenure.grace_ms >= 0 || options->once_per_ms >= 0) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--detach cannot be combined with a command, --shared, "
+                            "--slots, --grace or --once-per");
+    }
+    if (options->tenure.ttl_ms < 0) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--detach needs a --ttl that is longer than the work, "
+                            "because nothing renews the lock; for example --ttl 1h");
+    }
+    return EXIT_OK;
 }
 
 /* The command: behind --, or, as etcdctl takes it, behind the name. */
@@ -112,6 +137,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     struct period period;
     enum exit_code code = read_options(options, args[0], &wanted, err);
 
+    if (code == EXIT_OK && options->detach) {
+        code = check_detach(options, command != NULL, err);
+    }
     if (code != EXIT_OK) {
         return code;
     }
@@ -133,7 +161,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
         wanted.period = &period;
         wanted.wait_ms = wanted.wait_ms == TENURE_WAIT_FOREVER ? 0 : wanted.wait_ms;
     }
-    code = held_lock_and_hold(session, &options->tenure, &wanted, command, show_key, err);
+    code = options->detach ? detached_lock_take(session, &wanted, err)
+                           : held_lock_and_hold(session, &options->tenure, &wanted,
+                                                command, show_key, err);
     if (code == EXIT_NOT_ACQUIRED && options->quiet) {
         *err = (struct err){0};
     }
@@ -182,6 +212,10 @@ const struct command command_lock = {
         "is an error (exit code 4). A failed command is not repeated. Give each\n"
         "job its own NAME: a skipped job warns if it finds that a job with\n"
         "another period has written the record.\n\n"
+        "With --detach, kvctl prints NAME:TOKEN for --fence and kvctl unlock, and\n"
+        "exits while the lock stays held. --ttl is required, and nothing renews\n"
+        "it. kvctl tries once, or every second during --wait, and never joins the\n"
+        "wait queue. A detached lock is exclusive and not reentrant.\n\n"
         "The words list, show and release are subcommands. For a lock with such a\n"
         "name, add a slash: /list.\n\n"
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
@@ -190,6 +224,7 @@ const struct command command_lock = {
         "  kvctl lock deploy -- ./deploy.sh production\n"
         "  kvctl lock backup --try --quiet -- pg_dump ... || [ $? = 121 ]\n"
         "  kvctl lock cron/report --once-per 5m -- ./report\n"
+        "  fence=$(kvctl lock deploy --detach --ttl 1h --wait 10m)\n"
         "  kvctl lock licenses --slots 5 --wait 10m -- ./simulate\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

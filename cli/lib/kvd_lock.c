@@ -163,8 +163,8 @@ static void give_up(struct kvd_lock *lock)
     free_lock(lock);
 }
 
-static int held_by_another(const Kvd__V1__AcquireResponse *res, struct kvd_bytes name,
-                           struct kvd_error *err)
+int kvd_lock_fail_busy(const Kvd__V1__AcquireResponse *res, struct kvd_bytes name,
+                       struct kvd_error *err)
 {
     const Kvd__V1__LockHold *holder = res->holder;
     int name_len = name.len < 100 ? (int)name.len : 100;
@@ -214,7 +214,7 @@ static int acquire(struct kvd_lock *lock, const struct kvd_lock_options *options
         rc = err->code = KVD_LOST;
     }
     if (rc == 0 && !res->acquired) {
-        rc = held_by_another(res, lock->claim.name, err);
+        rc = kvd_lock_fail_busy(res, lock->claim.name, err);
     }
     if (rc == 0) {
         lock->cluster = res->header != NULL ? res->header->cluster_id : 0;

@@ -11,6 +11,7 @@
 #include "cli/lib/kvd.h"
 #include "cli/lib/refcount.h"
 #include "cli/lib/watch.h"
+#include "lock.pb-c.h"
 #include "rpc.pb-c.h"
 
 /* What the client stands on, for those who print replies as they come: one connection for
@@ -135,6 +136,10 @@ struct kvd_identity {
 };
 
 void kvd_identify(struct kvd_identity *out);
+
+/* Returns KVD_BUSY with a message that names the holder. */
+int kvd_lock_fail_busy(const Kvd__V1__AcquireResponse *res, struct kvd_bytes name,
+                       struct kvd_error *err);
 
 uint64_t kvd_lock_cluster(const struct kvd_lock *lock); /* its id */
 

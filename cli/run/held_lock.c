@@ -269,12 +269,11 @@ static bool was_evicted(struct held_lock *tenure)
                0;
 }
 
-static bool is_outage(const struct held_lock *tenure)
+bool held_lock_is_outage(int rc, const struct kvd_error *error)
 {
-    return tenure->rc == KVD_NETWORK || tenure->rc == KVD_TIMEOUT ||
-           (tenure->rc == KVD_REFUSED &&
-            (tenure->error.status == GRPC_UNAVAILABLE ||
-             refusal_in_public(&tenure->error) == REFUSAL_NOT_FOR_LEARNER));
+    return rc == KVD_NETWORK || rc == KVD_TIMEOUT ||
+           (rc == KVD_REFUSED && (error->status == GRPC_UNAVAILABLE ||
+                                  refusal_in_public(error) == REFUSAL_NOT_FOR_LEARNER));
 }
 
 /* All members may be away, for a restart. Who waits without a limit hears at once of an
@@ -285,7 +284,8 @@ static bool waits_on(struct held_lock *tenure, int64_t began_ms, bool contact)
     int64_t left_ms = began_ms + limit_ms - clock_ms() - AGAIN_MS;
 
     tenure->evicted = was_evicted(tenure);
-    if (tenure->evicted || (!is_outage(tenure) && tenure->rc != KVD_LOST)) {
+    if (tenure->evicted ||
+        (!held_lock_is_outage(tenure->rc, &tenure->error) && tenure->rc != KVD_LOST)) {
         return false;
     }
     if (limit_ms == TENURE_WAIT_FOREVER) {

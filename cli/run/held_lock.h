@@ -39,6 +39,9 @@ enum exit_code held_lock_take(struct session *session, struct signals *signals,
                               const struct held_lock_options *options,
                               struct held_lock **out, int *signal, struct err *err);
 
+/* Whether a libkvd call failed only because the cluster is unavailable. */
+bool held_lock_is_outage(int rc, const struct kvd_error *error);
+
 int64_t held_lock_token(const struct held_lock *tenure);
 int64_t held_lock_revision(const struct held_lock *tenure); /* when it was granted */
 int64_t held_lock_lease(const struct held_lock *tenure);

@@ -12,9 +12,11 @@ struct held_lock_flags {
     int64_t grace_ms; /* -1: a part of the TTL */
 };
 
+#define TENURE_TTL_MS 10000
+
 #define TENURE_FLAGS_DEFAULT                                                             \
     {                                                                                    \
-        .ttl_ms = 10000, .wait_ms = TENURE_WAIT_FOREVER, .grace_ms = -1                  \
+        .ttl_ms = TENURE_TTL_MS, .wait_ms = TENURE_WAIT_FOREVER, .grace_ms = -1          \
     }
 
 /* Rows of an option table, with the place of a struct held_lock_flags in its values. */

@@ -94,6 +94,8 @@ ROWS = (
     Row("txn", rf'printf "\ndel $P/{HOLDER}\n\n\n" | $K', (HOLDER,)),
     Row("lock", "$K $P/job --once-per 1h -- true", ("job.period",)),
     Row("lock release", "$K $P/election --token $OLD --reason test --yes", (LEADER,)),
+    Row("unlock", "$K $(kvctl lock $P/other --detach --ttl 1h)", (), "released"),
+    Row("unlock", "$K $P/election:$OLD", (), "not detached", CONDITION),
     Row("elect", "$K $P/other me -- true"),
 )
 
