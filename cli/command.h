@@ -39,6 +39,8 @@ struct command {
 extern const struct command command_get;
 extern const struct command command_put;
 extern const struct command command_del;
+extern const struct command command_cp;
+extern const struct command command_mv;
 extern const struct command command_ls;
 extern const struct command command_grep;
 extern const struct command command_edit;

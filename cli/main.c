@@ -306,6 +306,8 @@ const struct command *const commands[] = {
     &command_get,
     &command_put,
     &command_del,
+    &command_cp,
+    &command_mv,
     &command_ls,
     &command_grep,
     &command_edit,

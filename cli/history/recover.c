@@ -79,6 +79,11 @@ static int decide(struct recover *recover, const struct recover_key *key,
         lock_state_check(slice_from(key->key), key_state_of_kv(now), next);
     int rc = 0;
 
+    if (recover->keeps_leased &&
+        lock_state_is_leased_or_record(slice_from(key->key), key_state_of_kv(now))) {
+        *out = RECOVER_LOCK;
+        return 0;
+    }
     if (now != NULL && slice_eq(slice_from(now->value), slice_from(key->value))) {
         *out = RECOVER_UNCHANGED;
     } else if (now != NULL && !recover->overwrite) {

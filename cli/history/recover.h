@@ -30,6 +30,7 @@ struct recover_key {
 struct recover {
     struct kvd_client *client;
     bool overwrite;
+    bool keeps_leased;      /* any existing leased key or record is RECOVER_LOCK */
     struct preflight check; /* opened and closed by the caller */
     /* Passes all keys to recover_keys. It is called once for each pass. */
     int (*feed)(void *owner, struct err *err);

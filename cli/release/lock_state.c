@@ -108,6 +108,11 @@ bool lock_state_is_entry(struct slice key, int64_t lease)
     return lease != 0 && lock_state_named_lease(key) == lease;
 }
 
+bool lock_state_is_leased_or_record(struct slice key, struct key_state now)
+{
+    return now.lease != 0 || lock_state_check(key, now, KEY_ABSENT) != LOCK_STATE_NONE;
+}
+
 bool lock_state_has_period_name(struct slice key)
 {
     return slice_ends_with(key, ".period");

@@ -40,6 +40,9 @@ int64_t lock_state_named_lease(struct slice key);
 
 bool lock_state_is_entry(struct slice key, int64_t lease);
 
+/* Whether cp and mv must leave the key alone, as a source and as a target. */
+bool lock_state_is_leased_or_record(struct slice key, struct key_state now);
+
 /* Whether the key is a period's record, provided that it has a suitable value. */
 bool lock_state_has_period_name(struct slice key);
 

@@ -23,6 +23,8 @@ ROWS = (
     (RELEASES, "release rollback $P v2"),
     (RELEASES, "release promote $P $P/copy"),
     (RELEASES, "release edit $P file"),
+    (KEYS, "cp $P/a/ $P/b/"),
+    (KEYS, "mv $P/a/ $P/b/"),
 )
 
 
