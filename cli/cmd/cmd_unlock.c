@@ -82,9 +82,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     int rc;
 
     if (fence_parse(args[0], &session->arena, &fence, NULL) != 0) {
-        return command_fail(
-            err, EXIT_ARGUMENTS,
-            "\"%s\": expected NAME:TOKEN, as printed by kvctl lock --detach", args[0]);
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "\"%s\": expected NAME:TOKEN, as printed by kvctl lock "
+                            "--detach; for any other lock, see kvctl help lock release",
+                            args[0]);
     }
     code = session_kvd(session, &client, err);
     if (code != EXIT_OK) {
