@@ -325,7 +325,7 @@ const struct command command_defrag = {
     .details =
         "Rewrites one member's database at a time and waits until it has finished.\n"
         "A kvd member keeps serving requests, and also does this automatically when\n"
-        "a quarter of its file is unused. An etcd member blocks meanwhile.\n"
+        "half of its file is unused. An etcd member blocks meanwhile.\n"
         "kvctl stops at the first member that fails.\n\n"
         "Example:\n"
         "  kvctl defrag --cluster\n",
