@@ -196,7 +196,6 @@ static const char *elsewhere(const char *word, char *out, size_t room)
         {"tree", "ls --tree"},
         {"config", "context"},
         {"contexts", "context list"},
-        {"unlock", "lock release"},
         {"backup", "snapshot save"},
         {"history", "log"},
         {"leader", "endpoint status"},

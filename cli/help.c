@@ -44,6 +44,7 @@ static const struct {
      "    5  a write was sent but its outcome is unknown; it may have been applied\n"
      "    6  watch, undo, recover: the required revision has been compacted\n"
      "    7  --fence: the lock is no longer held with this token; nothing was written\n"
+     "       after it was lost. unlock: the lock is not held with this token\n"
      "    8  release status, --wait, first start of reload: a host did not apply a\n"
      "       configuration release\n"
      "  121  lock, elect: not acquired within --wait, or immediately with --try\n"
