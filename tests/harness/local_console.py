@@ -2,9 +2,11 @@
 
 import http.client
 import json
+import pathlib
 import re
 import signal
 import subprocess
+import tempfile
 from typing import Any, Optional
 
 from tests.harness.cluster import WRAPPER
@@ -24,6 +26,16 @@ def limited_user(cluster: ManagedCluster, name: str) -> User:
     cluster.kvctl("user", "grant-role", name, name)
     cluster.wait_ready()
     return user
+
+
+def publish(user: User, prefix: str, release: str, files: dict[str, str], *options: str) -> None:
+    """Imports a release. A file with the name "secret" is private."""
+    with tempfile.TemporaryDirectory(dir=user.dir) as directory:
+        for name, content in files.items():
+            path = pathlib.Path(directory, name)
+            path.write_text(content, encoding="utf-8")
+            path.chmod(0o600 if name == "secret" else 0o644)
+        user.kvctl("import", directory, "--prefix", prefix, "--release-id", release, *options)
 
 
 class LocalConsole:
