@@ -14,6 +14,8 @@ static const char *const read_only_paths[] = {
     "auth/status",
     "auth/user/get",
     "auth/role/get",
+    "auth/user/list",
+    "auth/role/list",
     "kv/range",
     "watch",
     "lease/timetolive",

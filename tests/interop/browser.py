@@ -12,6 +12,9 @@ FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
 
 class Keys:
     """Key codes of the WebDriver protocol."""
+    BACKSPACE = "\ue003"
+    CONTROL = "\ue009"
+    END = "\ue010"
     ESCAPE = "\ue00c"
     ENTER = "\ue007"
     ARROW_LEFT = "\ue012"

@@ -17,6 +17,7 @@ from tests.harness.relay import Relay
 from tests.harness.rest import Rest, b64
 from tests.interop import browser
 from tests.interop.browser import Keys
+from tests.interop.console_page import SECONDS, Page, fetches
 
 STAGE = 2
 NEEDS = ["servers"]
@@ -24,59 +25,6 @@ NEEDS = ["servers"]
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
 MANUAL = pathlib.Path(browser.ROOT, "docs", "console.md")
 MANY = 12000
-SECONDS = 30
-# Errors from the console's own requests, or from an unreachable member.
-HARMLESS = ("net::ERR_CONNECTION_REFUSED", "net::ERR_CONNECTION_RESET", "net::ERR_INCOMPLETE",
-            "net::ERR_EMPTY_RESPONSE", "net::ERR_SOCKET_NOT_CONNECTED")
-
-fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches a browser")
-
-
-class Page:
-    """The visible content of the console, and user actions on it."""
-
-    def __init__(self, **size):
-        self.browser = browser.start(**size)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.browser.quit()
-
-    def open(self, member, path=""):
-        self.browser.get("%s/ui/#/%s" % (member.client_url, path))
-
-    def text(self, of="body"):
-        return self.browser.execute_script(
-            "return document.querySelector(arguments[0]).innerText", of)
-
-    def sees(self, *texts, seconds=SECONDS):
-        def has_all():
-            text = self.text()
-            return all(one in text for one in texts)
-
-        try:
-            eventually("the page shows %s" % (texts,), has_all, seconds)
-        except AssertionError as error:
-            raise AssertionError("%s; it shows: %s" % (error, self.text())) from None
-
-    def misses(self, text, of="body"):
-        eventually("%s is gone from %s" % (text, of), lambda: text not in self.text(of), SECONDS)
-
-    def press(self, *keys):
-        """Sends keys to the focused element."""
-        for key in keys:
-            self.browser.switch_to.active_element.send_keys(key)
-
-    def count(self, selector):
-        return self.browser.execute_script(
-            "return document.querySelectorAll(arguments[0]).length", selector)
-
-    def browser_errors(self):
-        told = [entry["message"] for entry in self.browser.get_log("browser")
-                if entry["level"] == "SEVERE"]
-        return [text for text in told if not any(one in text for one in HARMLESS)]
 
 
 @fetches
@@ -215,7 +163,7 @@ class Console(unittest.TestCase):
 
     def test_it_fits_a_phone_screen(self):
         browser.resize(self.page.browser, 360, 740)
-        for view in ("", "keys", "keys//shop/mode.json", "locks", "releases"):
+        for view in ("", "keys", "keys//shop/mode.json", "locks", "releases", "users"):
             self.page.open(self.member, view)
             self.page.sees("is leader, 3/3")
             wide = self.page.browser.execute_script(

@@ -43,14 +43,15 @@ export function nameOf(binary) {
     return text === null ? binary.replace(/[^ -~]/g, escapeOne) : text.replace(UNSAFE, escapeOne);
 }
 
-// Returns the lines of a text value, with tabs unescaped, or null for a binary value.
-export function linesOf(binary) {
-    const text = textOf(binary);
-    if (text === null || /[\u0000-\u0008\u000e-\u001a]/.test(text)) {
-        return null;
-    }
-    return text.replace(UNSAFE, (c) => (c === "\n" || c === "\t" ? c : escapeOne(c))).split("\n");
+// Returns the text of a value, or null for a binary value.
+export function readableText(binary) {
+    return /[\u0000-\u0008\u000e-\u001a]/.test(binary) ? null : textOf(binary);
 }
+
+const UNSAFE_IN_VALUE = new RegExp(`(?![\\n\\t])(${UNSAFE.source})`);
+
+// Splits a value's text so that the parts with an odd index are the characters to escape.
+export const splitUnsafe = (text) => text.split(UNSAFE_IN_VALUE);
 
 // The first bytes as hexdump -C shows them.
 export function dump(binary, most = 1024) {
@@ -101,6 +102,14 @@ export function spanOf(ms) {
         }
     }
     return "0 s";
+}
+
+// A local time with its offset, as kvctl prints it and --at accepts it.
+export function momentOf(ms, withFraction = false) {
+    const east = -new Date(ms).getTimezoneOffset(); // minutes
+    const local = new Date(ms + east * 60e3).toISOString().replace("T", " ");
+    const offset = new Date(Math.abs(east) * 60e3).toISOString().slice(11, 16).replace(":", "");
+    return local.slice(0, withFraction ? 23 : 19) + (east < 0 ? " -" : " +") + offset;
 }
 
 // ---- URL paths ----

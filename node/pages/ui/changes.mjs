@@ -3,10 +3,11 @@
 
 import {call} from "./api.mjs";
 import {h} from "./dom.mjs";
-import {ago, authorOf, badge, keyLink} from "./parts.mjs";
+import {ago, authorOf, badge, counted, keyLink} from "./parts.mjs";
 import {asRequest, childOf, isFolder, prefixEnd, without} from "./ranges.mjs";
 
 const READ = 200;
+const FURTHER = {pages: 3, limit: 1000}; // read if routine changes fill a page
 const BUSY_FOLDERS = 3; // at most this many are set aside
 const MAX_RANGES = 12;
 const MAX_FOLDER_KEYS = 4; // keys; more are one row
@@ -14,12 +15,35 @@ const LEVELS = {deleted: "bad", new: "good", changed: "plain"};
 
 const byRevision = (a, b) => Number(b.kv.mod_revision) - Number(a.kv.mod_revision);
 
+// Whether a key is a host report or, as in cli/release/lock_state.c, the entry of a lock.
+function isRoutine({key, lease}) {
+    const name = atob(key);
+    const named = /\/(-?[0-9a-f]+)(?:\.shared|\.slots-[1-9][^/]*\.[^/]+)?$/.exec(name)?.[1];
+    return Boolean(lease) && (name.includes(".hosts/") || named === BigInt(lease).toString(16));
+}
+
+// A deletion has no lease, so it is recognized by another change of its key.
+export function withoutRoutine(changes) {
+    const routine = new Set(changes.filter(({kv}) => isRoutine(kv)).map(({kv}) => kv.key));
+    return changes.filter(({kv}) => !routine.has(kv.key));
+}
+
+async function readRange(range) {
+    const request = {...asRequest(range), limit: READ, keys_only: true};
+    let {changes = [], next, header} = await call("kvd/history/changes", request);
+    for (let i = 0; next && i < FURTHER.pages && withoutRoutine(changes).length < READ / 10; i++) {
+        const further = {limit: FURTHER.limit, before: next, revision: header.revision};
+        const reply = await call("kvd/history/changes", {...request, ...further});
+        changes = changes.concat(reply.changes || []);
+        next = reply.next;
+    }
+    return {changes, next};
+}
+
 async function readSome(ranges) {
-    const ask = (range) =>
-        call("kvd/history/changes", {...asRequest(range), limit: READ, keys_only: true});
-    const replies = await Promise.all(ranges.map(ask));
+    const replies = await Promise.all(ranges.map(readRange));
     return {
-        found: replies.flatMap((reply) => reply.changes || []).sort(byRevision),
+        found: replies.flatMap((reply) => reply.changes).sort(byRevision),
         more: replies.some((reply) => reply.next),
     };
 }
@@ -76,16 +100,22 @@ export function grouped(changes, inside = "") {
     );
 }
 
+// The level and text of a row's badge. Only a single change is named by its kind.
+export function summaryOf({keys, what, times}) {
+    if (keys) {
+        return ["plain", keys.size + (keys.size >= READ ? "+ keys" : " keys")];
+    }
+    return times > 1 ? ["plain", counted(times, "change")] : [LEVELS[what], what];
+}
+
 function drawRow(row) {
-    const count = row.keys && row.keys.size + (row.keys.size >= READ ? "+ keys" : " keys");
     const shown = row.keys ? [...row.keys.values()][0] : row;
-    const times = row.times > 1 && h("span", {class: "quiet"}, " " + row.times + " times");
     return h(
         "tr",
         {},
         h("td", {class: "when"}, ago(row.atMs)),
         h("td", {class: "name"}, keyLink(row.keys ? row.folder : row.key)),
-        h("td", {}, count ? badge("plain", count) : badge(LEVELS[row.what], row.what), times),
+        h("td", {}, badge(...summaryOf(row))),
         h("td", {class: "who"}, authorOf(row.who, shown.what === "deleted")),
     );
 }
@@ -99,9 +129,27 @@ export const drawOmitted = (ranges) =>
         "Open a directory to see its changes.",
     );
 
-export function drawChanges(changes, most, inside = "") {
-    const rows = grouped(changes, inside).slice(0, most);
-    return rows.length === 0
-        ? h("p", {class: "quiet"}, "No changes in the retained history.")
-        : h("table", {class: "feed"}, h("tbody", {}, rows.map(drawRow)));
+// Returns a function that draws changes, with the routine ones folded away at first.
+export function changesView(most, inside, changed) {
+    let unfolded = false;
+
+    function toggle() {
+        unfolded = !unfolded;
+        changed();
+    }
+
+    return (changes) => {
+        if (!changes?.length) {
+            const text = changes ? "No changes in the retained history." : "Loading ...";
+            return h("p", {class: "quiet"}, text);
+        }
+        const others = withoutRoutine(changes);
+        const rows = grouped(unfolded ? changes : others, inside).slice(0, most);
+        const label = (unfolded ? "Hide" : "Show") + " host reports and lock entries";
+        return [
+            h("table", {class: "feed"}, h("tbody", {}, rows.map(drawRow))),
+            others.length < changes.length &&
+                h("p", {class: "rest"}, h("button", {onclick: toggle}, label)),
+        ];
+    };
 }

@@ -16,11 +16,11 @@ export function h(name, attributes = {}, ...children) {
             element.setAttribute(key, value === true ? "" : value);
         }
     }
-    element.append(
-        ...children
-            .flat(Infinity)
-            .filter((child) => child !== null && child !== undefined && child !== false),
-    );
+    for (const child of children.flat(Infinity)) {
+        if (child !== null && child !== undefined && child !== false) {
+            element.append(child);
+        }
+    }
     return element;
 }
 

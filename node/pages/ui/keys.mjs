@@ -5,7 +5,7 @@ import {h} from "./dom.mjs";
 import {finder, MAX_FOUND} from "./find.mjs";
 import {folder} from "./folder.mjs";
 import {keyLink} from "./parts.mjs";
-import {isFolder} from "./ranges.mjs";
+import {covers, isFolder} from "./ranges.mjs";
 import {tree} from "./tree.mjs";
 import {keyVersions} from "./versions.mjs";
 
@@ -17,7 +17,10 @@ export function keys(app) {
     const names = finder(readNames, ranges);
     let query = "";
     let found = null;
-    let open = null;
+    let opened = null; // a path
+    let directory = null;
+    let single = null; // a directory's path can be a key too
+    const parts = () => [single, directory].filter(Boolean);
 
     async function search(text) {
         query = text;
@@ -83,30 +86,28 @@ export function keys(app) {
 
     return {
         title: "Keys",
-        again: () => open && open.again && open.again(),
+        again: () => single?.again(),
         everyMs: 5000,
         async read(path) {
-            if (!open || open.key !== path) {
-                open = path === "" ? folder(path, ranges) : keyVersions(path, app.draw);
+            if (opened !== path) {
+                const mayBeKey = path !== "" && covers(app.ranges, path, path + "\0");
+                opened = path;
+                directory = path === "" || isFolder(path) ? folder(app, path) : null;
+                single = !directory || mayBeKey ? keyVersions(app, path) : null;
                 app.draw();
-                await Promise.all([open.read(), folders.show(path)]);
-                if (isFolder(path) && !open.exists()) {
-                    open = folder(path, ranges);
-                    await open.read();
-                }
+                await Promise.all([...parts().map((part) => part.read()), folders.show(path)]);
             }
         },
         async onEvents(events) {
             names.onEvents(events);
             await folders.onEvents(events);
-            if (open && (events === null || events.some(({key}) => open.touches(key)))) {
-                await open.read();
-            }
+            const isStale = (part) => events === null || events.some(({key}) => part.touches(key));
+            await Promise.all(parts().map((part) => isStale(part) && part.read()));
         },
         draw: () =>
             h(
                 "div",
-                {class: "split" + (open && open.key ? " opened" : "")},
+                {class: "split" + (single && !directory ? " opened" : "")},
                 h(
                     "section",
                     {class: "card side", "aria-label": "All keys", onkeydown: onKey},
@@ -128,7 +129,8 @@ export function keys(app) {
                     "section",
                     {class: "card key", "aria-label": "Key"},
                     h("a", {class: "back", href: "#/keys"}, "All keys"),
-                    open && open.draw(app.run),
+                    single && (!directory || single.exists()) && h("div", {}, single.draw(app.run)),
+                    directory && h("div", {"data-key": "directory"}, directory.draw()),
                 ),
             ),
     };

@@ -2,6 +2,7 @@
 
 import {call} from "./api.mjs";
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
+import {commandLine, drawCommand} from "./commands.mjs";
 import {h} from "./dom.mjs";
 import {ago, badge, counted} from "./parts.mjs";
 import {prefixEnd} from "./ranges.mjs";
@@ -106,7 +107,7 @@ export function locks(app) {
                     hold.since_ms = await readCreatedMs(hold);
                 }),
         );
-        lines.set(name, {line, forced: reply.last_forced});
+        lines.set(name, {name, line, forced: reply.last_forced});
     }
 
     async function read(name = chosen) {
@@ -142,7 +143,15 @@ export function locks(app) {
         );
     }
 
-    function drawQueue({line, forced}) {
+    function drawRelease(name, {token}) {
+        const options = ["--token", token, "--reason", "the holder has stopped"];
+        return drawCommand(
+            "If the holder has stopped",
+            commandLine("lock release", [name], options),
+        );
+    }
+
+    function drawQueue({name, line, forced}) {
         let place = 0;
         return h(
             "div",
@@ -155,9 +164,12 @@ export function locks(app) {
                       h(
                           "tbody",
                           {},
-                          line.map((hold) => drawHold(hold, hold.granted || hold.closed ? 0 : ++place)),
+                          line.map((hold) =>
+                              drawHold(hold, hold.granted || hold.closed ? 0 : ++place),
+                          ),
                       ),
                   ),
+            line.filter((hold) => hold.granted).map((hold) => drawRelease(name, hold)),
             forced &&
                 h(
                     "p",

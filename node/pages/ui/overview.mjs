@@ -1,12 +1,14 @@
-// The Overview: cluster health, the leader, lagging members and recent changes.
+// The Overview: cluster health, the leader, lagging members, rollouts and recent changes.
 
 import {call} from "./api.mjs";
-import {plain, sizeOf, spanOf} from "./bytes.mjs";
-import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
+import {momentOf, plain, sizeOf, spanOf} from "./bytes.mjs";
+import {changesView, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
 import {timelineOf} from "./health.mjs";
 import {ago, badge, card, drawUnknown, hostOf, link, nowMs, table} from "./parts.mjs";
-import {restorableOf} from "./restorable.mjs";
+import {summaryView} from "./releases.mjs";
+import {offeredTimes, restorableOf} from "./restorable.mjs";
+import {rolloutsCard, withRollouts} from "./rollouts.mjs";
 
 const SHOWN = 12;
 const DAY_MS = 86400e3;
@@ -47,7 +49,11 @@ function drawMember(row, leader) {
             {class: row.troubles.length || row.behind > 1000 ? "warn" : ""},
             row.troubles.join(", ") || lag(row),
         ),
-        h("td", {class: "name"}, row.urls.flatMap((url) => [row.self ? hostOf(url) : link(url), " "])),
+        h(
+            "td",
+            {class: "name"},
+            row.urls.flatMap((url) => [row.self ? hostOf(url) : link(url), " "]),
+        ),
     );
 }
 
@@ -57,6 +63,7 @@ const membersCard = (rows, leader) =>
         table(
             ["Name", "State", "Raft log", "Address"],
             rows.map((row) => drawMember(row, leader)),
+            {class: "feed"},
         ),
     );
 
@@ -79,19 +86,17 @@ const vitalsCard = (rows) =>
         table(["Name", "Free disk space", "Certificate", "Backup"], rows.map(drawVitals)),
     );
 
-const timeOf = (ms) =>
-    h("time", {datetime: new Date(ms).toISOString()}, new Date(ms).toLocaleString());
-
-// Whole seconds are shown, and all of the first and the last one should be restorable.
 function drawPeriod({fromMs, toMs, gap}) {
-    const firstMs = gap ? fromMs : Math.min(fromMs + 999, toMs);
+    const [first, last] = gap
+        ? [momentOf(fromMs), toMs ? momentOf(toMs) : "now"]
+        : offeredTimes({fromMs, toMs});
     return h(
         "p",
         {class: gap ? "warn" : ""},
         gap ? "Gap, not restorable: " : "Restorable: ",
-        timeOf(firstMs),
+        h("time", {class: "moment"}, first),
         " to ",
-        toMs ? timeOf(gap ? toMs : Math.max(toMs - 999, firstMs)) : "now",
+        h("time", {class: "moment"}, last),
     );
 }
 
@@ -186,7 +191,7 @@ function timelineCard(timeline) {
     );
 }
 
-const drawVerdict = (verdict, rows) =>
+const drawVerdict = (verdict, rows, knowsRollouts) =>
     h(
         "section",
         {class: "verdict " + verdict.level, "aria-label": "Health"},
@@ -199,6 +204,7 @@ const drawVerdict = (verdict, rows) =>
                 " of " +
                 rows.length +
                 (rows.length === 1 ? " member reachable" : " members reachable"),
+            !knowsRollouts && "; rollouts not checked yet",
         ),
         verdict.findings.length > 0 &&
             h(
@@ -211,10 +217,13 @@ const drawVerdict = (verdict, rows) =>
 export function overview(app) {
     let changes = null;
     let journal = null;
+    const releases = summaryView(app);
+    const drawChanges = changesView(SHOWN, "", app.draw);
 
-    async function read() {
+    async function readRecent() {
         changes = await readChanges(app.ranges);
         await readNotes();
+        app.draw(); // the search for rollouts may take longer
     }
 
     async function readNotes() {
@@ -229,9 +238,12 @@ export function overview(app) {
 
     function draw() {
         const {verdict, polled, rows} = app;
+        const services = releases.services();
         return (
             polled && [
-                app.isStale() ? drawUnknown() : drawVerdict(verdict, rows),
+                app.isStale()
+                    ? drawUnknown()
+                    : drawVerdict(withRollouts(verdict, services), rows, releases.isReady()),
                 h(
                     "div",
                     {class: "cards"},
@@ -246,13 +258,8 @@ export function overview(app) {
                     h(
                         "div",
                         {},
-                        card(
-                            "Recent changes",
-                            drawOmitted(app.ranges),
-                            changes
-                                ? drawChanges(changes, SHOWN)
-                                : h("p", {class: "quiet"}, "Loading ..."),
-                        ),
+                        rolloutsCard(services, releases.isPartial()),
+                        card("Recent changes", drawOmitted(app.ranges), drawChanges(changes)),
                         timelineCard(journal && timeline(rows, polled.report.name)),
                     ),
                 ),
@@ -260,5 +267,12 @@ export function overview(app) {
         );
     }
 
-    return {title: "Overview", read, onEvents: read, again: readNotes, everyMs: 2000, draw};
+    return {
+        title: "Overview",
+        read: () => Promise.all([readRecent(), releases.read()]),
+        onEvents: (events) => Promise.all([readRecent(), releases.onEvents(events)]),
+        again: readNotes,
+        everyMs: 2000,
+        draw,
+    };
 }

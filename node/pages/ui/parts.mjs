@@ -1,6 +1,6 @@
 // Small components that several views share.
 
-import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
+import {momentOf, nameOf, plain, spanOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
 import {secret} from "./secret.mjs";
 
@@ -52,6 +52,16 @@ export const drawRest = (shown, total, what, showMore) =>
         h("button", {onclick: showMore}, "Show more"),
     );
 
+// Buttons that select one of several contents; choose gets the index.
+export const drawTabs = (names, chosen, choose) =>
+    h(
+        "p",
+        {class: "tabs"},
+        names.map((name, i) =>
+            h("button", {"aria-pressed": String(i === chosen), onclick: () => choose(i)}, name),
+        ),
+    );
+
 export const drawMasked = (reveal) =>
     h(
         "p",
@@ -76,7 +86,7 @@ export function ago(atMs) {
     const passed = Math.max(0, nowMs() - atMs);
     return h(
         "time",
-        {datetime: new Date(atMs).toISOString(), title: new Date(atMs).toLocaleString()},
+        {datetime: new Date(atMs).toISOString(), title: momentOf(atMs)},
         passed < 2000 ? "now" : spanOf(passed).replace(/^(\d+ \S+).*/, "$1") + " ago",
     );
 }

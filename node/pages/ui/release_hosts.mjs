@@ -61,7 +61,7 @@ const drawHost = (host) =>
 
 export const drawHosts = (hosts) =>
     hosts.length > 0 &&
-    table(["Host", "State", "Running", "Details"], hosts.map(drawHost), {class: "hosts"});
+    table(["Host", "State", "Running", "Details"], hosts.map(drawHost), {class: "feed hosts"});
 
 export function drawTotals(hosts) {
     if (hosts === null) {

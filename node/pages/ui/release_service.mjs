@@ -1,6 +1,7 @@
 // One service: its releases with the live ones first, and its hosts with the failures first.
 
 import {nameOf, plain, sizeOf, toPath} from "./bytes.mjs";
+import {commandLine, drawCommand} from "./commands.mjs";
 import {h} from "./dom.mjs";
 import {ago, badge, card, counted, drawRest, table} from "./parts.mjs";
 import {drawHosts, drawTotals, running, worstFirst} from "./release_hosts.mjs";
@@ -20,6 +21,9 @@ export const releaseLink = (prefix, id) =>
 export const pointerBadge = (who) => badge("good", who === "" ? "live" : "@" + nameOf(who));
 
 export const brokenPointers = ({pointers}) => [...(pointers ?? [])].filter(([, id]) => !id);
+
+export const drawRollback = (prefix, id) =>
+    drawCommand("Roll back from " + nameOf(id), commandLine("release rollback", [prefix, id]));
 
 export function drawNotices(service) {
     const [last = {}] = service.log;
@@ -178,6 +182,9 @@ export function serviceView(app, prefix) {
                 drawTotals(service.hosts && hosts),
                 drawUnchecked(),
                 drawReleases(),
+                [...new Set(service.pointers?.values())].map(
+                    (id) => id && drawRollback(prefix, id),
+                ),
                 hosts.length > 0 && h("h3", {}, "Hosts"),
                 drawHosts(hosts.slice(0, shown.hosts)),
                 drawRest(shown.hosts, hosts.length, "hosts", showMore("hosts", 5 * HOSTS)),

@@ -1,4 +1,4 @@
-// The Releases view: a summary of every service, one service, or the changes of one release.
+// The Releases view: a summary of every service, one service, or the files of one release.
 
 import {fromText, nameOf, plain, textOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
@@ -13,20 +13,14 @@ import {
     serviceView,
 } from "./release_service.mjs";
 import {isFailing} from "./release_verdict.mjs";
-import {
-    bytesOf,
-    readService,
-    serviceFinder,
-    serviceOf,
-    stringOf,
-} from "./releases_read.mjs";
+import {bytesOf, readService, serviceFinder, serviceOf, stringOf} from "./releases_read.mjs";
 
 const SCAN_REQUESTS = 20;
 const SERVICES = 100; // read and shown per page
 const FAILURES = 3; // hosts shown per service
 
-const failing = ({hosts}) => worstFirst((hosts ?? []).filter(isFailing));
-const hasTrouble = (service) => failing(service).length + brokenPointers(service).length > 0;
+export const failing = ({hosts}) => worstFirst((hosts ?? []).filter(isFailing));
+export const hasTrouble = (service) => failing(service).length + brokenPointers(service).length > 0;
 
 function drawSummary(service) {
     const {prefix, pointers, log, hosts} = service;
@@ -52,7 +46,7 @@ function drawSummary(service) {
     );
 }
 
-function summaryView(app) {
+export function summaryView(app) {
     let finder = null;
     let most = SERVICES;
     let ready = false;
@@ -87,9 +81,13 @@ function summaryView(app) {
     const searchFurther = () =>
         app.run(() => finder.more(SCAN_REQUESTS).then(() => readServices()));
 
+    const troubledFirst = () =>
+        wanted()
+            .flatMap((prefix) => services.get(prefix) ?? [])
+            .sort((a, b) => hasTrouble(b) - hasTrouble(a));
+
     function draw() {
-        const shown = wanted().flatMap((prefix) => services.get(prefix) ?? []);
-        shown.sort((a, b) => hasTrouble(b) - hasTrouble(a));
+        const shown = troubledFirst();
         return [
             !finder.complete() &&
                 h(
@@ -127,6 +125,9 @@ function summaryView(app) {
     return {
         read,
         again: () => (ready ? undefined : read()),
+        services: () => (ready ? troubledFirst() : []),
+        isReady: () => ready,
+        isPartial: () => ready && (!finder.complete() || finder.found.size > most),
         prefixes: () => [...(finder?.found ?? [])],
         async onEvents(events) {
             const removesRelease = ({key, deleted}) => deleted && /\/current$/.test(key);
@@ -183,7 +184,7 @@ export function releases(app) {
             const [, prefix, id] = /^(.*)\/releases\/([^/]+)$/s.exec(chosen) || [];
             isRelease = Boolean(id);
             open = id
-                ? releaseFiles(prefix, id, app.draw)
+                ? releaseFiles(app, prefix, id)
                 : chosen
                   ? serviceView(app, chosen)
                   : summaryView(app);

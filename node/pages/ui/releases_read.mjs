@@ -218,14 +218,15 @@ export async function readFiles(prefix, id) {
 }
 
 // Whether a key is a private file of a release, or may be one because its manifest is unreadable.
-export async function isPrivate(key) {
+// ifUnlisted is the result for a key that is named like such a file, but has no manifest.
+export async function isPrivate(key, ifUnlisted = false) {
     for (const match of key.matchAll(/\/releases(?=\/([^/]+)\/(.+)$)/gs)) {
         const manifest = btoa(key.slice(0, match.index) + "/releases/" + match[1] + ".json");
         try {
             const request = {key: manifest, limit: MANIFEST_VERSIONS};
             const {changes = []} = await call("kvd/history/changes", request);
             const lists = changes.map(({kv}) => pathsOf(objectOf(atob(kv.value || "")).private));
-            if (lists.some((paths) => paths.has(match[2]))) {
+            if (lists.length > 0 ? lists.some((paths) => paths.has(match[2])) : ifUnlisted) {
                 return true;
             }
         } catch (error) {

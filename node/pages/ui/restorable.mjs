@@ -1,5 +1,7 @@
 // The periods that the members' backups can restore. cli/doctor/restorable.c has the same rules.
 
+import {momentOf} from "./bytes.mjs";
+
 const LAG_MS = 60000; // an archive that ends earlier than this has fallen behind
 const GROWING_MS = 15000; // at most, between a write and the report of its archive
 
@@ -64,6 +66,15 @@ export function restorableOf(rows, nowMs) {
         return hasGap ? [span, {fromMs: toMs, toMs: next?.fromMs, gap: true}] : [span];
     });
     return {periods, remarks: rows.map(remarkOf).filter(Boolean)};
+}
+
+// The first and last time of a period, for --at. That option includes all of a whole second, so
+// only seconds that lie entirely in the period are offered.
+export function offeredTimes({fromMs, toMs}) {
+    const seconds = [Math.ceil(fromMs / 1000), Math.floor((toMs - 999) / 1000)];
+    return seconds[0] <= seconds[1]
+        ? seconds.map((second) => momentOf(second * 1000))
+        : [fromMs, toMs].map((ms) => momentOf(ms, true));
 }
 
 // The last revision that a member restores without a break from `first` on, or less than `first`.

@@ -63,11 +63,14 @@ export function tree(read, ranges, changed) {
         return list.more ? [...found, {path: folder, level, more: true}] : found;
     }
 
-    async function act(row) {
+    // The first click on a directory shows its table, and further ones fold it.
+    async function act(row, selects = true) {
         current = keyOf(row);
         if (row.more) {
             await load(row.path, open.get(row.path).found.at(-1));
             changed();
+        } else if (row.folds && selects && row.path !== selected) {
+            location.hash = keyPath(row.path);
         } else if (row.folds) {
             await toggle(row.path);
         }
@@ -89,7 +92,7 @@ export function tree(read, ranges, changed) {
                     Math.min(row.level, DEEPEST) +
                     (row.folds ? " folder" : row.more ? " more" : ""),
                 "aria-expanded": row.folds ? String(open.has(row.path)) : null,
-                "aria-selected": String(isKey && row.path === selected),
+                "aria-selected": String((isKey || row.folds === true) && row.path === selected),
                 tabindex: isCurrent ? "0" : "-1",
                 href: isKey ? keyPath(row.path) : null,
                 onclick: () => run(() => act(row)),
@@ -115,9 +118,12 @@ export function tree(read, ranges, changed) {
             ArrowRight: isOpen ? at + 1 : at,
             ArrowLeft: isOpen ? at : parent,
         }[event.key];
-        if (event.key === "Enter" || event.key === " " || (to === at && row.folds)) {
+        if (event.key === "Enter" || event.key === " ") {
             event.preventDefault();
             items[at].click();
+        } else if (to === at && row.folds) {
+            event.preventDefault();
+            run(() => act(row, false));
         } else if (to !== undefined) {
             event.preventDefault();
             if (items[to]) {
@@ -132,7 +138,7 @@ export function tree(read, ranges, changed) {
         // Expands the directories that contain the key.
         async show(key) {
             selected = key;
-            current = "=" + key;
+            current = (isFolder(key) ? "/" : "=") + key;
             for (let folder = ""; ;) {
                 if (!open.get(folder)) {
                     await load(folder);

@@ -28,7 +28,8 @@ READS = {"auth/status": {}, "auth/user/get": {"name": "alice"}, "auth/role/get":
          "kv/range": KEY, "lease/timetolive": {"ID": 1}, "cluster/member/list": {},
          "maintenance/status": {}, "kvd/history/changes": KEY,
          "kvd/lock/list": {"prefix": b64("/app/")}, "kvd/lock/inspect": {"name": b64("/app/job")},
-         "kvd/diagnosis/notes": {}, "kvd/diagnosis/report": {}}
+         "kvd/diagnosis/notes": {}, "kvd/diagnosis/report": {}, "kvctl/info": {}}
+ROOT_READS = ("auth/user/list", "auth/role/list")
 
 
 def watch(console, *keys):
@@ -67,7 +68,7 @@ class OneMember(unittest.TestCase):
     def test_every_call_of_the_page_is_forwarded(self):
         source = "".join(path.read_text() for path in pathlib.Path(ROOT, "node/pages/ui").iterdir())
         self.assertEqual(set(re.findall(r'\b(?:call|ask)\(\s*"(\w+/[\w/]+)"', source)),
-                         {*READS, "auth/authenticate"})
+                         {*READS, *ROOT_READS, "auth/authenticate", "kvctl/edit"})
         for path, body in READS.items():
             status, reply = self.console.call(path, body)
             self.assertEqual(status, 200, (path, reply))
@@ -90,13 +91,15 @@ class OneMember(unittest.TestCase):
     def test_even_root_can_only_read(self):
         tables = "".join(pathlib.Path(ROOT, name).read_text() for name in (
             "node/gateway/paths.def", "build/gen/node/gateway/own_paths.def"))
-        others = set(re.findall(r'PATH\("([^"]+)"', tables)) - {*READS, "watch"}
+        others = set(re.findall(r'PATH\("([^"]+)"', tables)) - {*READS, *ROOT_READS, "watch"}
         self.assertLess({"kv/put", "kv/txn", "kvd/lock/acquire", "auth/authenticate"}, others)
         with LocalConsole(self.member.environment) as console:
-            for path in others:
+            for path in ROOT_READS:
+                self.assertEqual((console.call(path)[0], self.console.call(path)[0]), (200, 403))
+            for path in (*others, "kvctl/edit"):
                 status, text = console.call(path, KEY)
                 self.assertEqual(status, 403, path)
-                self.assertIn("read-only", text)
+                self.assertIn("read-only", str(text))
             self.assertEqual(console.call("kv/range", KEY)[1]["kvs"][0]["version"], "1")
 
     def test_every_call_needs_the_secret(self):

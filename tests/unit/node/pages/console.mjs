@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import {readFileSync} from "node:fs";
 
+import {configTests} from "./console_config.mjs";
+
 const from = (name) => import("../../../../node/pages/ui/" + name + ".mjs");
-const {fromPath, fromText, linesOf, nameOf, plain, sizeOf, spanOf, textOf, toPath} =
-    await from("bytes");
+const {fromPath, fromText, nameOf, plain, sizeOf, spanOf, textOf, toPath} = await from("bytes");
+const {readableText, splitUnsafe} = await from("bytes");
 const {childOf, fromPermission, joined, listFolder, prefixEnd, within} = await from("ranges");
 const {folded, sideBySide} = await from("diff");
 const {grouped, readChanges} = await from("changes");
@@ -86,9 +88,9 @@ const tests = {
     },
 
     "text is distinguished from binary data"() {
-        assert.deepEqual(linesOf("a\r\n\tb"), ["a\\r", "\tb"]);
-        assert.equal(linesOf("\x00\x01"), null);
-        assert.equal(linesOf("\xff\xfe"), null);
+        assert.deepEqual(splitUnsafe(readableText("a\r\n\tb")), ["a", "\r", "\n\tb"]);
+        assert.equal(readableText("\x00\x01"), null);
+        assert.equal(readableText("\xff\xfe"), null);
         assert.equal(textOf("\xc3\xb6"), "ö");
     },
 
@@ -657,11 +659,11 @@ tests["a deleted user may read nothing"] = () =>
     throughKvctl(async () => {
         const error = {code: 9, message: "etcdserver: user name not found"};
         globalThis.fetch = async () => new Response(JSON.stringify(error), {status: 400});
-        assert.deepEqual(await (await from("api")).readable("gone"), []);
+        assert.deepEqual((await (await from("api")).accessOf("gone")).ranges, []);
     });
 
 let failed = 0;
-for (const [name, test] of Object.entries(tests)) {
+for (const [name, test] of Object.entries(Object.assign(tests, configTests))) {
     try {
         await test();
         console.log("ok      " + name);

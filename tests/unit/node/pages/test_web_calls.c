@@ -70,7 +70,7 @@ Test(web_calls, writes_are_rejected)
         snprintf(path, sizeof(path), "/v3/%s", gateway_path_at(i)->path);
         n += allows("http://10.0.0.1", "10.0.0.1", path);
     }
-    cr_assert_eq(n, 14, "%zu: is the new one sure to change nothing?", n);
+    cr_assert_eq(n, 16, "%zu: is the new one sure to change nothing?", n);
     for (size_t i = 0; i < sizeof(may) / sizeof(may[0]); i++) {
         char path[128];
 
