@@ -219,6 +219,15 @@ class Showing(Case):
         self.page.sees('"port": 8443')
         self.assertEqual(self.page.text(".value .cm-number"), "8443")
 
+    def test_a_directory_that_is_also_a_key_shows_both_and_its_changes(self):
+        self.client.put(b"/app/dir/", b"its own value")
+        self.client.put(b"/app/dir/child", b"")
+        self.open("keys//app/dir/", "its own value", "2 keys")
+        self.client.delete(b"/app/dir/child")
+        self.page.sees("1 key")
+        self.page.click("Recent changes")
+        self.page.sees("2 changes")
+
     def test_a_directory_with_100000_keys_is_paged(self):
         self.page.browser.get("about:blank")
         for start in range(0, 100000, 125):
