@@ -57,7 +57,7 @@ def missing_lines(documented: str, printed: str) -> list[str]:
         return r"\S*\d\S*" if re.search(r"\d", word) else re.escape(word)
 
     return [line for line in documented.splitlines() if not re.search(
-        "^ *" + " +".join(map(pattern, line.split())), printed, re.MULTILINE)]
+        "^[ \t]*" + " +".join(map(pattern, line.split())), printed, re.MULTILINE)]
 
 
 def is_archived(member: ManagedMember, revision: int, directory: str = "") -> bool:
