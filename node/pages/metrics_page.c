@@ -679,7 +679,8 @@ static void add_expiries(struct buf *out, const struct metrics *m)
     }
     add_head(out, name, "gauge",
              "Unix time at which a certificate or CRL expires (label file: the option "
-             "that names it). Exported only with TLS.");
+             "that names it). Exported only with TLS. A member with managed "
+             "certificates exports it only while its renewal fails.");
     for (size_t i = 0; i < m->n_expiries; i++) {
         buf_printf(out, "%s{file=\"%s\"} %" PRId64 "\n", name, m->expiries[i].option,
                    m->expiries[i].at_s);
