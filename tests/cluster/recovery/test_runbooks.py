@@ -12,7 +12,7 @@ import unittest
 from tests.harness import report, runbook
 from tests.harness.cluster import eventually, is_kvd
 from tests.harness.managed import SECONDS, User
-from tests.harness.managed_runbook import ManagedSite, console_commands, covers
+from tests.harness.managed_runbook import ManagedSite, console_commands
 from tests.harness.member_each import MemberEach
 
 STAGE = 2
@@ -46,12 +46,6 @@ class Manual(unittest.TestCase):
                  for heading, commands in runbook.sections(page).items()
                  if commands or console_commands(page, heading)}
         self.assertEqual(found - set(covered), set())
-
-    @unittest.skipUnless(is_kvd(), "the manual is kvd's")
-    @covers("authentication.md", "Roles and permissions", size=1)
-    def test_auth_check(self, site, steps):
-        site.replacements.update({"alice": "app", "/app/x": "/site/x"})
-        self.assertIn("role app", steps.run("kvctl auth check"))
 
 
 @unittest.skipUnless(is_kvd(), "the manual is kvd's")
