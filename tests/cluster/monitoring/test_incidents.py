@@ -64,8 +64,10 @@ class Table(unittest.TestCase):
     maxDiff = None
 
     def test_the_manual_has_the_same_rows(self):
-        rows = re.findall(r"(?m)^\| (.*) \|$", section("monitoring.md", "Incidents"))[2:]
-        self.assertCountEqual([row.split(" | ")[:-1] for row in rows], map(cells, INCIDENTS))
+        text = section("monitoring.md", "Incidents")
+        rows = [row.split(" | ")[:-1] for row in re.findall(r"(?m)^\| (.*) \|$", text)[2:]]
+        silent = [[title] + ["none"] * 4 for title in re.findall(r"(?m)^- (.*)\.$", text)]
+        self.assertCountEqual(rows + silent, map(cells, INCIDENTS))
 
     def test_every_duration_of_the_alerts_is_shortened(self):
         for group in yaml.safe_load(shortened(RULES))["groups"]:
