@@ -51,7 +51,7 @@ class Membership(manual.PageTest):
         self.follow("membership.md", "Change the leader")
         self.wait_healthy("admin")
         self.assertRegex(self.follow("membership.md", "Find out who is the leader")[0],
-                         r"10\.0\.0\.2:2379 .* true ")
+                         r"\nm2 +leader ")
         self.follow("membership.md", "Start and stop a member")
         self.check("m1", "m2", "m3")
         self.follow("membership.md", "Catch-up after downtime")

@@ -11,6 +11,8 @@ import unittest
 from tests.harness import kvctl, report
 from tests.harness.cli_servers import ManagedServer
 from tests.harness.cluster import Cluster, ReferenceEtcd, environment, eventually
+from tests.harness.managed_runbook import missing_lines
+from tests.harness.manual import block
 
 STAGE = 2
 NEEDS = ["servers", "released-c11b3cf7"]  # 0.7.0 does not date its off-site copies
@@ -93,6 +95,12 @@ class Status(unittest.TestCase):
                 terminal.write(b"\nend\n")
                 shown = b"".join(iter(screen.readline, b"end\r\n"))
             self.assertEqual(b"\033[3" in shown, not no_color, shown)
+
+    def test_the_tutorial_shows_the_real_output(self):
+        cluster = self.enterContext(Cluster("status-tutorial")).start_and_wait()
+        command, documented = block("tutorial.md", "Cluster status", "console").split("\n", 1)
+        printed = kvctl.must(cluster.members, *command.split()[2:])
+        self.assertEqual(missing_lines(documented, printed), [], printed)
 
     def check_older(self, server):
         """Returns a restricted user's status."""
