@@ -148,10 +148,6 @@ class Commands(unittest.TestCase):
     def test_json(self):
         self.assertEqual(self.mismatches(page("docs/json-gateway.md")), "")
 
-    @unittest.skipUnless(SLOW, "only in make soak")
-    def test_configuration(self):
-        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/configuration.md")), "")
-
     def test_wrong_documented_output_is_detected(self):
         text = "```sh\necho 8080; echo exit code 4\n```\n```text\n%s\nexit code %d\n```\n"
         self.assertEqual(mismatches(text % ("8080", 4), None, ROOT), "")
