@@ -101,7 +101,7 @@ def rows() -> list[Row]:
     cron = edit(recipe("Run a cron job on one host at a time"), r"^(\S+ ){5}", "")
     report = """sh -c 'echo start $HOST; sleep 0.5; echo end $HOST'"""
     singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"),
-                        lock="/app/scheduler")
+                        lock="/locks/app/scheduler")
     python = "PYTHONPATH=%s/cli/python exec " % ROOT
     return [
         Contest("lock", "exec kvctl lock $ROW --owner $HOST -- job.sh"),

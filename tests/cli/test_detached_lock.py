@@ -113,19 +113,19 @@ class Faults(Case):
 @needs_managed
 class Recipes(Case):
     def recipe(self, heading):
-        self.act_as("ci", "readwrite /app/ --prefix")
+        self.act_as("ci", "readwrite /app/ --prefix", "readwrite /locks/app/ --prefix")
         page = pathlib.Path(ROOT, "docs", "recipes.md").read_text(encoding="utf-8")
         section = page.split(f"\n## {heading}\n")[1]
         self.write("recipe", textwrap.dedent(re.search(r"(?m)(^    .*\n)+", section)[0]))
 
     def test_the_pipeline_publishes_only_under_its_lock_and_always_unlocks(self):
         self.recipe("Hold a lock across the steps of a pipeline")
-        lose = "kvctl del --prefix /app/deploy/"
+        lose = "kvctl del --prefix /locks/app/deploy/"
         for step, code in (("exit 9", 9), ("kill $PPID", 1), (lose, 7), ("true", 0)):
             self.write("conf/port", "80")
             self.write("migrate", "#!/bin/sh\n" + step)
             self.exits(code, "chmod +x migrate; sh recipe")
-            self.assertEqual(self.pairs("/app/deploy/"), {})
+            self.assertEqual(self.pairs("/locks/app/deploy/"), {})
             self.assertEqual("current" in self.pairs("/app/prod/"), code == 0)
 
     def test_the_counter_gives_each_caller_its_own_number(self):
