@@ -30,7 +30,7 @@ PROMPTS = ("m1", "m2", "m3", "m4", "app", "admin", "prometheus")
 
 class Pages(unittest.TestCase):
     def test_next_links_follow_the_order_of_the_readme(self):
-        row = re.search(r"^\| \*\*Guide.*", pathlib.Path(ROOT, "README.md").read_text("utf-8"),
+        row = re.search(r"^\| \| Guide.*", pathlib.Path(ROOT, "README.md").read_text("utf-8"),
                         re.MULTILINE)[0]
         pages = [pathlib.Path(ROOT, name).resolve() for name in re.findall(r"\((\S+\.md)\)", row)]
         linked = [(page.parent / name).resolve() for page in pages
