@@ -207,6 +207,7 @@ static enum exit_code run(struct session *session, const struct transfer_options
                                    .moves = moves},
                       .recover = {.overwrite = options->overwrite,
                                   .keeps_leased = true,
+                                  .always_compares = !options->overwrite,
                                   .feed = feed,
                                   .report = on_target,
                                   .owner = &job}};

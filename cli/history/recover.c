@@ -148,6 +148,10 @@ static int commit_batch(struct recover *recover, const struct recover_key *keys,
         (void)snprintf(error->text, sizeof(error->text),
                        "other clients keep changing these keys");
         rc = ERR_CONFLICT;
+    } else if (rc == KVD_TOO_BIG && n == 1 && recover->always_compares) {
+        (void)snprintf(error->text, sizeof(error->text),
+                       "the value is too large for a conditional write; --overwrite "
+                       "writes it unconditionally");
     } else if (rc == KVD_TOO_BIG && n == 1) {
         /* A value of the maximum size leaves no space for the condition. */
         const struct kvd_put_options options = {.lease = keys->lease};

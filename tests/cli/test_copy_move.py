@@ -92,7 +92,7 @@ class Rules(Case):
         self.assertTrue(self.pairs("/app/b/") == {name: name * 900000 for name in "123"})
         self.store({"/app/b/" + "z" * 2000: "x" * (1536 * 1024 - 3000)})
         self.exits(3, "kvctl mv /app/b/ /app/c/", "nothing was written")
-        self.assertEqual(self.exits(0, "kvctl cp /app/b/ /app/c/"), "copied 4 keys")
+        self.assertEqual(self.exits(0, "kvctl cp /app/b/ /app/c/ --overwrite"), "copied 4 keys")
 
     def test_both_names_are_completed(self):
         self.store({"/app/a/x": "1"})
@@ -131,6 +131,14 @@ class Races(Case):
         for option, lease in (("", 0), (" --overwrite", LEASE)):
             self.assertEqual(self.outcomes("cp" + option, "b/k", lease), {refused})
             self.assertEqual(self.outcomes("mv" + option, "b/k", lease), {refused, "0 b/k=new"})
+
+    def test_a_copy_without_room_for_its_comparison_keeps_a_new_target(self):
+        name = "k" * 2000
+        self.store({"/app/a/" + name: "x" * (1536 * 1024 - 3000)})
+        self.relay.on_request = lambda data: b"xxxxxxxx" in data and (
+            self.pairs("/app/b/") or self.store({"/app/b/" + name: "new"}))
+        self.exits(3, "kvctl --context relay cp /app/a/ /app/b/", "--overwrite")
+        self.assertTrue(self.pairs("/app/b/") == {name: "new"})
 
     def test_endless_conflicts_end_the_move(self):
         self.relay.on_request = lambda _: self.store({"/app/a": "1"})
