@@ -60,15 +60,21 @@ static int open_prefix(struct side *side, struct session *session, const char *p
     if (rc != 0) {
         return err_prefix(err, rc, "%s", side->name);
     }
+    file_source_release(&side->keys, client, side->layout.base, slice_of(NULL, 0),
+                        side->layout.revision);
+    return 0;
+}
+
+static void warn_of_releases(const struct side *from, const struct side *to)
+{
+    const struct side *side = to->layout.pointer.len > 0 ? to : from;
+
     if (side->layout.pointer.len > 0) {
         fprintf(stderr,
                 "warning: %s has releases; kvctl release diff compares the files that "
                 "hosts receive\n",
                 side->name);
     }
-    file_source_release(&side->keys, client, side->layout.base, slice_of(NULL, 0),
-                        side->layout.revision);
-    return 0;
 }
 
 static bool is_dated(const struct options *options)
@@ -174,6 +180,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
                 : exit_code_of(open_prefix(&to, session, args[n_args - 1], "", rev, err));
     }
     if (code == EXIT_OK) {
+        warn_of_releases(&from, &to);
         diff.left = from.name;
         diff.right = to.name;
         code = report_diff(session, &from.layout, &diff, &from.keys, &to.keys, err);

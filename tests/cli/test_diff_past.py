@@ -45,6 +45,14 @@ class Past(Case):
         self.assertEqual(self.changes(BASE, "--from-context", "source", "--at", moment),
                          {"k": ["-49", "+here"]})
 
+    def test_a_prefix_with_releases_gets_one_warning(self):
+        self.write("conf/f", b"1\n")
+        before = self.revision()
+        self.out("import", self.path("conf"), "--prefix", BASE, "--release")
+        for revision in (before, self.revision()):
+            done = kvctl.run(["diff", BASE, "--rev", str(revision)])
+            self.assertEqual(done.stderr.count(b"has releases"), 1, done.stderr)
+
     def test_unavailable_history_is_an_error(self):
         self.store({b"k": b"1"})
         self.store({b"k": b"2"})
