@@ -124,6 +124,7 @@ static void collect(struct status *s)
     reader = find_reader(&s->sources);
     check_readable(s, reader, &failure);
     failure_report(&failure, reader, &s->findings);
+    s->findings.is_incomplete |= failure.err.code != 0; /* these keys are readable */
     findings_sort(&s->findings);
 }
 
@@ -153,12 +154,12 @@ static void print_findings(const struct status *s, FILE *out)
         fprintf(out, "%zu more not shown; kvctl status -w json lists all findings.\n",
                 findings->n - FINDINGS_SHOWN);
     }
-    if (n_problems == 0 && findings->skipped != NULL) {
+    if (n_problems == 0 && findings->skipped != NULL && findings->is_incomplete) {
         set_color(out, COLOR_YELLOW);
         fprintf(out, "Some checks could not run: %s\n", findings->skipped);
     } else if (findings->n == 0) {
         set_color(out, COLOR_GREEN);
-        if (s->is_restricted) {
+        if (s->is_restricted || findings->skipped != NULL) {
             fprintf(out, "No problems found in what %s may read.\n",
                     s->user != NULL ? s->user : "you");
         } else {

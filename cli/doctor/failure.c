@@ -63,5 +63,6 @@ void failure_report(const struct failure *failure, const struct source *source,
                                 failure->subject, failure->err.text));
     } else if (failure->err.code != 0) {
         add_skipped(failure, out);
+        out->is_incomplete |= failure->grpc_code != GRPC_PERMISSION_DENIED;
     }
 }

@@ -65,6 +65,15 @@ class Readable(Case):
         self.assertEqual((done.returncode, done.stderr),
                          (CONDITION, "Error: there are no readable keys\n"))
 
+    def test_status_of_a_healthy_cluster_shows_no_denial(self):
+        server = self.start_server()  # the other tests must not affect its health
+        for name, prefix in (("some", "/app/"), ("all", "")):
+            user = server.user_with(name)
+            server.kvctl("role", "grant-permission", name, "read", prefix, "--prefix")
+            text = user.kvctl("status").stdout
+            self.assertIn(f"No problems found in what {name} may read.\n", text)
+            self.assertNotIn("denied", text)
+
     def test_root_reads_everything(self):
         self.store({b"a": b""})
         self.assertEqual(self.out("ls", "--readable"), self.out("ls"))
