@@ -13,10 +13,9 @@
 #include "cli/doctor/releases.h"
 #include "cli/permissions.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/terminal.h"
 
 #define FINDINGS_SHOWN 5
-
-enum color { COLOR_NONE = 0, COLOR_RED = 31, COLOR_GREEN = 32, COLOR_YELLOW = 33 };
 
 struct status {
     struct session *session;
@@ -130,14 +129,12 @@ static void collect(struct status *s)
 
 /* ---- printing ---- */
 
-/* Bypasses the stream, because terminal_guard escapes control characters there. */
-static void set_color(FILE *out, enum color color)
+static void set_color(const char *style)
 {
     const char *no_color = getenv("NO_COLOR");
 
     if (isatty(STDOUT_FILENO) && (no_color == NULL || *no_color == '\0')) {
-        fflush(out);
-        dprintf(STDOUT_FILENO, "\033[%dm", (int)color);
+        terminal_style(style);
     }
 }
 
@@ -147,7 +144,7 @@ static void print_findings(const struct status *s, FILE *out)
     size_t n_problems = findings_count_problems(findings);
 
     for (size_t i = 0; i < findings->n && i < FINDINGS_SHOWN; i++) {
-        set_color(out, i < n_problems ? COLOR_RED : COLOR_YELLOW);
+        set_color(i < n_problems ? STYLE_RED : STYLE_YELLOW);
         diagnosis_print_finding(out, findings, i);
     }
     if (findings->n > FINDINGS_SHOWN) {
@@ -155,10 +152,10 @@ static void print_findings(const struct status *s, FILE *out)
                 findings->n - FINDINGS_SHOWN);
     }
     if (n_problems == 0 && findings->skipped != NULL && findings->is_incomplete) {
-        set_color(out, COLOR_YELLOW);
+        set_color(STYLE_YELLOW);
         fprintf(out, "Some checks could not run: %s\n", findings->skipped);
     } else if (findings->n == 0) {
-        set_color(out, COLOR_GREEN);
+        set_color(STYLE_GREEN);
         if (s->is_restricted || findings->skipped != NULL) {
             fprintf(out, "No problems found in what %s may read.\n",
                     s->user != NULL ? s->user : "you");
@@ -166,7 +163,7 @@ static void print_findings(const struct status *s, FILE *out)
             fputs("No problems found.\n", out);
         }
     }
-    set_color(out, COLOR_NONE);
+    set_color(STYLE_NONE);
 }
 
 static void print_text(const struct status *s, FILE *out)

@@ -118,4 +118,5 @@ void terminal_style(const char *sequence)
     }
     fflush(stdout);
     fputs(sequence, stdout_guard.out);
+    fflush(stdout_guard.out); /* or the old style would apply to a message on stderr */
 }

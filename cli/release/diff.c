@@ -135,11 +135,11 @@ static bool is_json(const struct printer *printer)
 static const char *style_of(size_t line_index, char first)
 {
     if (line_index < 2) {
-        return "\033[1m";
+        return STYLE_BOLD;
     }
-    return first == '-'   ? "\033[31m"
-           : first == '+' ? "\033[32m"
-           : first == '@' ? "\033[36m"
+    return first == '-'   ? STYLE_RED
+           : first == '+' ? STYLE_GREEN
+           : first == '@' ? STYLE_CYAN
                           : NULL;
 }
 
@@ -155,7 +155,7 @@ static void print_colored(FILE *out, const char *text)
         }
         quote_write_lines(out, slice_of(text, len));
         if (style != NULL) {
-            terminal_style("\033[0m");
+            terminal_style(STYLE_NONE);
         }
         fputc('\n', out);
         text += len + (text[len] == '\n');
