@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -20,6 +19,7 @@
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/load/documents.h"
+#include "cli/load/encoding.h"
 #include "cli/load/foreign.h"
 #include "cli/load/losses.h"
 #include "cli/load/profiles.h"
@@ -62,30 +62,6 @@ size_t load_line_at(struct slice text, size_t offset)
                 (text.ptr[i] == '\n' && (i == 0 || text.ptr[i - 1] != '\r'));
     }
     return line;
-}
-
-static int convert(struct load_pairs *pairs, const char *encoding, struct slice *text,
-                   struct err *err)
-{
-    iconv_t converter = iconv_open("UTF-8", encoding);
-    size_t from_left = text->len;
-    size_t to_left = 2 * text->len;
-    char *from = (char *)text->ptr;
-    char *start = arena_alloc(&pairs->arena, to_left);
-    char *to = start;
-    size_t rc;
-
-    if ((intptr_t)converter == -1) {
-        return err_set(err, ERR_INVALID, "%s: cannot convert from %s; save it as UTF-8",
-                       pairs->path, encoding);
-    }
-    rc = iconv(converter, &from, &from_left, &to, &to_left);
-    iconv_close(converter);
-    *text = slice_of(start, (size_t)(to - start));
-    return rc != (size_t)-1
-               ? 0
-               : err_set(err, ERR_INVALID, "%s is not valid %s; save it as UTF-8",
-                         pairs->path, encoding);
 }
 
 static struct slice skip_space(struct slice text, size_t skip)
@@ -231,7 +207,7 @@ static int load_settings(struct load_pairs *pairs, struct slice text, struct err
 {
     enum load_format format = pairs->format;
     size_t valid;
-    int rc = 0;
+    int rc;
 
     if (text.len > LOAD_TEXT_MAX) {
         return err_set(err, ERR_TOO_BIG, "%s is larger than %llu MiB", pairs->path,
@@ -249,10 +225,9 @@ static int load_settings(struct load_pairs *pairs, struct slice text, struct err
                            pairs->path, pairs->line);
         }
         load_warn(pairs, "not UTF-8; reading the file as ISO-8859-1, as Java does");
-        rc = convert(pairs, "ISO-8859-1", &text, err);
+        (void)encoding_convert(ENCODING_LATIN1, &pairs->arena, &text); /* always valid */
     }
-    rc = rc != 0                     ? rc
-         : format == LOAD_ENV        ? load_dotenv(pairs, text, err)
+    rc = format == LOAD_ENV          ? load_dotenv(pairs, text, err)
          : format == LOAD_PROPERTIES ? load_properties(pairs, text, err)
          : format == LOAD_YAML       ? load_yaml(pairs, text, err)
                                      : load_json(pairs, text, err);
@@ -266,8 +241,10 @@ int load_text(struct load_pairs *pairs, struct slice bytes, struct err *err)
 
     /* Windows PowerShell writes redirected output as UTF-16. */
     if ((wide || begins(bytes, "\xff\xfe") || begins(bytes, "\xfe\xff")) &&
-        convert(pairs, wide ? "UTF-32" : "UTF-16", &bytes, err) != 0) {
-        return ERR_INVALID;
+        !encoding_convert(wide ? ENCODING_UTF32 : ENCODING_UTF16, &pairs->arena,
+                          &bytes)) {
+        return err_set(err, ERR_INVALID, "%s is not valid %s; save it as UTF-8",
+                       pairs->path, wide ? "UTF-32" : "UTF-16");
     }
     if (begins(bytes, "\xef\xbb\xbf")) {
         bytes = slice_of(bytes.ptr + 3, bytes.len - 3);
