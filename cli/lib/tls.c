@@ -18,6 +18,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/small_file.h"
+#include "base/system_cas.h"
 
 enum { CA, CERT, KEY, N_FILES };
 
@@ -109,6 +110,20 @@ static X509 *next_cert(const char *path, BIO *bio, int *rc, struct err *err)
     return cert;
 }
 
+static int load_system_cas(SSL_CTX *context, struct err *err)
+{
+    const char *bundle =
+        system_cas_find(X509_get_default_cert_file(), X509_get_default_cert_dir());
+
+    if (bundle != NULL) {
+        (void)SSL_CTX_load_verify_file(context, bundle); /* it may be empty */
+        ERR_clear_error();
+    }
+    return SSL_CTX_set_default_verify_paths(context) == 1
+               ? 0
+               : err_set(err, ERR_INVALID, "TLS: cannot use the system's CAs");
+}
+
 static int load_ca(struct tls *tls, SSL_CTX *context, struct err *err)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
@@ -119,9 +134,7 @@ static int load_ca(struct tls *tls, SSL_CTX *context, struct err *err)
     BIO *bio;
 
     if (tls->paths[CA] == NULL) {
-        return SSL_CTX_set_default_verify_paths(context) == 1
-                   ? 0
-                   : err_set(err, ERR_INVALID, "TLS: cannot use the system's CAs");
+        return load_system_cas(context, err);
     }
     bio = open_file(tls, CA, &bytes, err);
     if (bio == NULL) {

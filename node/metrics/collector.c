@@ -13,6 +13,7 @@
 #include "base/connector.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/system_cas.h"
 #include "otlp.pb-c.h"
 #include "wire/wire.h"
 
@@ -123,7 +124,12 @@ static int load_files(SSL_CTX *context, const struct trace_settings *settings,
 
     SSL_CTX_set_default_passwd_cb_userdata(context, (void *)""); /* never prompt */
     if (settings->ca_file == NULL) {
-        (void)SSL_CTX_set_default_verify_paths(context);
+        const char *bundle =
+            system_cas_find(X509_get_default_cert_file(), X509_get_default_cert_dir());
+
+        (void)(bundle != NULL ? SSL_CTX_load_verify_file(context, bundle)
+                              : SSL_CTX_set_default_verify_paths(context));
+        ERR_clear_error();
     } else if (SSL_CTX_load_verify_file(context, settings->ca_file) != 1) {
         return tls_failure(settings->ca_file, err);
     }
