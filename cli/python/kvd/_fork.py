@@ -114,7 +114,8 @@ def _in_child() -> None:
             _idle_channels.popitem()[1].close()
 
 
-os.register_at_fork(before=_before_fork, after_in_parent=_in_parent)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_before_fork, after_in_parent=_in_parent)
 _process.resets.append(_in_child)
 
 

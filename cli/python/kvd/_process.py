@@ -23,4 +23,5 @@ def notice_fork() -> None:
                 _pid = pid
 
 
-os.register_at_fork(after_in_child=notice_fork)
+if hasattr(os, "register_at_fork"):  # only on systems that can fork
+    os.register_at_fork(after_in_child=notice_fork)
