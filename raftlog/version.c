@@ -2,9 +2,13 @@
 
 #include <raft.h>
 
-_Static_assert(RAFT_VERSION_NUMBER >= 2201 && RAFT_VERSION_NUMBER < 2300,
-               "raftlog knows the bugs and the structs of libraft 0.22.1 and its "
-               "successors in 0.22 (Debian package libraft-dev)");
+_Static_assert(RAFT_VERSION_NUMBER == 2201,
+               "kvd needs libraft from the tag v0.22.1 of github.com/cowsql/raft");
+
+/* libraft's default branch has the same version number, but copies the entries that
+ * core.c recognizes by their address. Its header, unlike the tag's, declares this name as
+ * a type, so the compiler fails here and shows the line. */
+extern int old_fields_RAFT__RESERVED; /* kvd needs libraft from the tag v0.22.1 */
 
 #define TEXT_OF(number) #number
 #define VERSION_TEXT(major, minor, release)                                              \
