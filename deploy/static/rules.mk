@@ -6,11 +6,12 @@ STATIC_ARCH  = $(if $(findstring command,$(origin ARCH)),$(ARCH),$(NATIVE_ARCH))
 STATIC_CPU   = $(if $(filter arm64,$(STATIC_ARCH)),aarch64,x86_64)
 STATIC_CROSS = B=$(B)/$(STATIC_ARCH) CC=$(STATIC_CPU)-linux-gnu-gcc AR=$(STATIC_CPU)-linux-gnu-ar \
                RUN=qemu-$(STATIC_CPU)
-STATIC       := $(B)/static
+STATIC_LIB   = /usr/lib/$(STATIC_CPU)-linux-gnu
+STATIC      := $(B)/static
 # Debian 12 calls libuv's archive libuv_a.a. Debian 13's OpenSSL needs zlib and zstd.
-STATIC_UV    = $(if $(wildcard /usr/lib/$(STATIC_CPU)-linux-gnu/libuv_a.a),-luv_a,-luv)
+STATIC_UV    = $(if $(wildcard $(STATIC_LIB)/libuv_a.a),-luv_a,-luv)
 STATIC_THIRD = $(patsubst -luv,$(STATIC_UV),$(filter-out -lsystemd -lpopt,$(THIRD))) -lm \
-               $(shell sed -n 's/^Libs.private://p' /usr/lib/$(STATIC_CPU)-linux-gnu/pkgconfig/libcrypto.pc)
+               $(shell sed -n 's/^Libs.private://p' $(STATIC_LIB)/pkgconfig/libcrypto.pc)
 
 .PHONY: static static-stage static-libraries
 static: dist ## build an archive of static programs for any Linux, in build/archives [ARCH=arm64]
@@ -21,7 +22,8 @@ static: dist ## build an archive of static programs for any Linux, in build/arch
 
 static-stage: $(STATIC)/kvd $(STATIC)/kvctl
 	@rm -rf $(STATIC_STAGE)
-	@$(MAKE) -s install-programs PROGRAMS=$(STATIC) DESTDIR=$(STATIC_STAGE) PREFIX=/usr/local SYSCONFDIR=/etc
+	@$(MAKE) -s install-programs PROGRAMS=$(STATIC) DESTDIR=$(STATIC_STAGE) \
+	    PREFIX=/usr/local SYSCONFDIR=/etc
 	@cp -R $(addprefix $(STATIC)/libraries/,packages sources) $(STATIC_STAGE)
 
 $(STATIC)/libraries/packages: static-libraries

@@ -36,7 +36,7 @@ class Libraft(unittest.TestCase):
     def test_only_the_pinned_version_compiles(self):
         self.assertEqual(self.compile(self.header).returncode, 0)
         for release in "02":
-            self.assert_rejected(re.sub(r"(?<=define RAFT_VERSION_RELEASE )1", release, self.header))
+            self.assert_rejected(re.sub(r"(?<=RAFT_VERSION_RELEASE )1", release, self.header))
 
     def test_the_default_branch_is_rejected(self):
         self.assert_rejected(self.header + "typedef struct { int a; } old_fields_RAFT__RESERVED;\n")
