@@ -111,6 +111,14 @@ class Static(unittest.TestCase):
                           "--dir", "%s/m%d" % (self.root, number)], {"OPENSSL_CONF": str(policy)})
             self.assertIn("kvd join", result.stdout)
 
+    def test_the_installation_without_systemd(self):
+        refused = run(["chroot", "--userspec=1:1", str(self.root), "/install"], os.environ, False)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("needs root", refused.stderr)
+        self.assertIn("the timer are not set up", must("chroot", self.root, "/install"))
+        self.assertIn("etcd Version", must("chroot", "--userspec=1:1", self.root,
+                                           "/usr/local/lib/kvd/bin/etcd", "--version"))
+
     def test_the_programs_are_hardened(self):
         for name in ("kvd", "kvctl"):
             headers = must("readelf", "-lW", self.root / "bin" / name)
