@@ -96,14 +96,18 @@ def remove_cgroups():
     return True
 
 
-def start():
+def start(online=False):
+    """An online machine shares our network instead, for builds that need Debian's mirror."""
     stop()
     subprocess.run([os.path.join(HERE, "prepare")], check=True, timeout=3600)
     os.makedirs(path("/work/bin"))
-    command = in_cgroups("unshare", *NAMESPACES, "--fork", "--kill-child",
+    shutil.copy("/etc/resolv.conf", path("/etc"))
+    namespaces = [one for one in NAMESPACES if not (online and one == "--net")]
+    variables = dict(VARIABLES, ONLINE="1" if online else "")
+    command = in_cgroups("unshare", *namespaces, "--fork", "--kill-child",
                          os.path.join(HERE, "boot"), FILES, *create_cgroups())
     with open(LOG, "wb") as log:
-        parent = subprocess.Popen(command, env=VARIABLES, stdin=subprocess.DEVNULL, stdout=log,
+        parent = subprocess.Popen(command, env=variables, stdin=subprocess.DEVNULL, stdout=log,
                                   stderr=log, start_new_session=True).pid
     (pid,) = poll("the machine has a process", lambda: lines(
         "/proc/%d/task/%d/children" % (parent, parent))[0].split(), 60, 0.1)
