@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "cli/env_file.h"
+#include "cli/load/encoding.h"
 #include "cli/load/formats.h"
 
 #define START_MAX 256
@@ -82,18 +83,6 @@ static long read_unit(const uint8_t *text, size_t len)
     return strspn(digits, "0123456789abcdefABCDEF") == 4 ? strtol(digits, NULL, 16) : -1;
 }
 
-static size_t write_utf8(uint8_t *out, long rune)
-{
-    static const uint8_t first[] = {0, 0, 0xc0, 0xe0, 0xf0};
-    size_t len = rune < 0x80 ? 1 : rune < 0x800 ? 2 : rune < 0x10000 ? 3 : 4;
-
-    for (size_t i = len - 1; i > 0; i--, rune >>= 6) {
-        out[i] = (uint8_t)(0x80 | (rune & 0x3f));
-    }
-    out[0] = (uint8_t)(first[len] | rune);
-    return len;
-}
-
 /* Decodes in place. Returns false for a malformed \u or an unpaired surrogate. */
 static bool unescape(uint8_t *text, size_t len, struct slice *out)
 {
@@ -118,7 +107,7 @@ static bool unescape(uint8_t *text, size_t len, struct slice *out)
             } else if (rune < 0 || rune >> 11 == 0x1b) {
                 return false;
             }
-            to += write_utf8(text + to, rune);
+            to += encoding_write_utf8(text + to, (uint32_t)rune);
             i += 6;
         }
     }
