@@ -563,6 +563,14 @@ def packages(effort):
             script("vms", "tests/vms/test_power.py", 7200, alone=True)] if effort == "soak" else []
 
 
+def archives(effort):
+    """These run alone, because they all write to build/archives."""
+    return [script("archives/static", "tests/deb/test_static.py", 1800, alone=True)] + ([
+        Suite("archives/systemd", [path("tests/deb/archives")], 3600, alone=True, needs=["all"]),
+        script("archives/arm64", "tests/engines/test_static_arm64.py", 7200, alone=True),
+    ] if effort == "soak" else [])
+
+
 def engines(effort):
     """These need root and debootstrap, and share one test machine."""
     return [script("engines/" + name, "tests/engines/test_%s.py" % name, 7200, alone=True)
@@ -620,7 +628,7 @@ def all_suites(effort):
     servers = compatibility(effort) + chaos(effort) + power(effort) + clusters(effort) + \
         clients(effort) + tracing(effort) + newest(effort) + kubernetes(effort) + \
         systems(effort) + documentation(effort) + endurance(effort) + packages(effort)
-    servers += frameworks(effort) + operator(effort) + engines(effort)
+    servers += frameworks(effort) + operator(effort) + engines(effort) + archives(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True
