@@ -206,8 +206,7 @@ static enum exit_code run(struct session *session, const struct transfer_options
                                    .target = slice_str(args[1]),
                                    .moves = moves},
                       .recover = {.overwrite = options->overwrite,
-                                  .keeps_leased = true,
-                                  .always_compares = !options->overwrite,
+                                  .strict = true,
                                   .feed = feed,
                                   .report = on_target,
                                   .owner = &job}};

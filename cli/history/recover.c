@@ -79,7 +79,7 @@ static int decide(struct recover *recover, const struct recover_key *key,
         lock_state_check(slice_from(key->key), key_state_of_kv(now), next);
     int rc = 0;
 
-    if (recover->keeps_leased &&
+    if (recover->strict &&
         lock_state_is_leased_or_record(slice_from(key->key), key_state_of_kv(now))) {
         *out = RECOVER_LOCK;
         return 0;
@@ -124,7 +124,8 @@ static int plan_batch(struct recover *recover, const struct recover_key *keys, s
         if (is_write(outcomes[i])
                 ? preflight_stage(&recover->check, slice_from(keys[i].key), old_sizes[i],
                                   keys[i].value.len) > recover->stage
-                : recover->resumed) {
+                : recover->resumed &&
+                      (!recover->strict || outcomes[i] == RECOVER_UNCHANGED)) {
             outcomes[i] = OTHER_PASS;
         }
         if (rc == 0 && is_write(outcomes[i])) {
@@ -148,7 +149,7 @@ static int commit_batch(struct recover *recover, const struct recover_key *keys,
         (void)snprintf(error->text, sizeof(error->text),
                        "other clients keep changing these keys");
         rc = ERR_CONFLICT;
-    } else if (rc == KVD_TOO_BIG && n == 1 && recover->always_compares) {
+    } else if (rc == KVD_TOO_BIG && n == 1 && recover->strict && !recover->overwrite) {
         (void)snprintf(error->text, sizeof(error->text),
                        "the value is too large for a conditional write; --overwrite "
                        "writes it unconditionally");

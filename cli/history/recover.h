@@ -30,8 +30,9 @@ struct recover_key {
 struct recover {
     struct kvd_client *client;
     bool overwrite;
-    bool keeps_leased;      /* any existing leased key or record is RECOVER_LOCK */
-    bool always_compares;   /* fails if a value leaves no space for the condition */
+    /* For cp and mv: any existing leased key or record is RECOVER_LOCK, every pass
+     * reports the keys that it cannot write, and an unconditional put needs overwrite. */
+    bool strict;
     struct preflight check; /* opened and closed by the caller */
     /* Passes all keys to recover_keys. It is called once for each pass. */
     int (*feed)(void *owner, struct err *err);

@@ -140,6 +140,14 @@ class Races(Case):
         self.exits(3, "kvctl --context relay cp /app/a/ /app/b/", "--overwrite")
         self.assertTrue(self.pairs("/app/b/") == {name: "new"})
 
+    def test_a_copy_reports_a_target_that_appears_between_its_passes(self):
+        """A key named like a release's pointer is written after all others."""
+        self.fill("/app/a/", 200)
+        self.store({"/app/a/current": "old"})
+        self.relay.on_request = lambda _: self.pairs("/app/b/00199") and (
+            self.pairs("/app/b/current") or self.store({"/app/b/current": "new"}))
+        self.exits(4, "kvctl --context relay cp /app/a/ /app/b/", "current has another value")
+
     def test_endless_conflicts_end_the_move(self):
         self.relay.on_request = lambda _: self.store({"/app/a": "1"})
         self.exits(4, "kvctl --context relay mv /app/a /app/b", "keep changing")
