@@ -83,6 +83,15 @@ class Editing(Case):
             self.edit("/app/text%d" % n, old, END, typed)
             self.save("/app/text%d" % n, new)
 
+    def test_enter_keeps_the_indentation_of_existing_text(self):
+        for key, old, keys, new in (
+                ("/app/i.yaml", b"a:\n  b: 1", [Keys.ARROW_DOWN, "\n"], b"a:\n\n  b: 1"),
+                ("/app/i.json", b"[\n    1]", [Keys.ARROW_DOWN, "\n"], b"[\n\n    1]"),
+                ("/app/i.mk", b"a:\r\n\tb", [END, "\nc"], b"a:\r\n\tb\r\n\tc")):
+            with self.subTest(key):
+                self.edit(key, old, *keys)
+                self.save(key, new)
+
     def test_changes_at_the_end_of_large_values_are_shown(self):
         for key, value in (("/app/line", b"x," * 500000), ("/app/lines", b"some text\n" * 100000)):
             self.edit(key, value, END, "!")
