@@ -26,8 +26,8 @@ function shellWord(bytes) {
  * @type {(name: string, operands: string[], options?: string[]) => string | null}
  */
 export function commandLine(name, operands, options = []) {
-    const target = ["context", "endpoints"].find((option) => local[option]);
-    const all = target ? [...options, "--" + target, fromText(local[target])] : options;
+    const target = ["context", "endpoints"].filter((option) => local[option]);
+    const all = [...options, ...target.flatMap((one) => ["--" + one, fromText(local[one])])];
     const words = operands.some((word) => word.startsWith("-"))
         ? [...all, "--", ...operands]
         : [...operands, ...all];

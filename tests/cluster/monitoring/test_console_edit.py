@@ -99,6 +99,13 @@ class Rules(unittest.TestCase):
         for path in ("kv/put", "kv/txn", "kv/deleterange"):
             self.assertEqual(self.console.call(path, {"key": b64("/app/new")})[0], 403)
 
+    def test_endpoints_are_reported_only_if_they_override_the_context(self):
+        info, url = {"editable": True, "context": "alice"}, self.cluster.members[0].client_url
+        self.assertEqual(self.console.call("kvctl/info")[1], info)
+        with LocalConsole(self.alice.environment, "--edit", KVCTL_CONTEXT="alice",
+                          KVCTL_ENDPOINTS=url) as console:
+            self.assertEqual(console.call("kvctl/info")[1], {**info, "endpoints": url})
+
     def test_invalid_input_is_refused(self):
         self.refused("/app/a.json", b"{", "line 1: invalid JSON")
         self.refused("/app/a.yaml", b"a: 1\na: 2\n", "line 2: invalid YAML")

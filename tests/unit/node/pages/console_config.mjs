@@ -77,6 +77,13 @@ export const configTests = {
         delete local.context;
     },
 
+    "a command keeps the endpoints that override the context"() {
+        Object.assign(local, {context: "prod", endpoints: "test:2379"});
+        assert.equal(commandLine("get", ["a"]), "kvctl get a --context prod --endpoints test:2379");
+        delete local.context;
+        delete local.endpoints;
+    },
+
     "recovery times have an offset and lie within their period"() {
         process.env.TZ = "America/St_Johns";
         const at = Date.UTC(2026, 11, 18, 15);
