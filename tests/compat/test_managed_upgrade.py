@@ -8,13 +8,14 @@ RELEASED is the tree of the released version.
 import itertools
 import json
 import os
+import pathlib
 import shutil
 import threading
 import unittest
 
 from tests.chaos.group import check_equal
 from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of  # imports support
-from tests.compat.versions import BEFORE_VERSION_10, released_server
+from tests.compat.versions import BEFORE_VERSION_10, released_server, released_tree
 from tests.harness import report
 from tests.harness.app_cluster import UserApi
 from tests.harness.client import Failed
@@ -29,6 +30,7 @@ STAGE = 3
 NEEDS = ["servers", "released-last"]
 
 OLD = released_server()
+HAS_VERSION_10 = os.path.basename(os.path.normpath(released_tree())) not in BEFORE_VERSION_10
 WRITES = 10  # acknowledged through each member after each restart
 PAUSE_SECONDS = 0.02  # between two writes through a member
 
@@ -100,8 +102,8 @@ class ManagedUpgrade(unittest.TestCase):
         self.addCleanup(self.writers[-1].stop)
         self.writers[-1].wait_writes()
 
-    def background(self, *arguments):
-        return self.enterContext(Running([kvctl_of(OLD), *arguments], self.user.environment))
+    def background(self, *arguments, server=OLD):
+        return self.enterContext(Running([kvctl_of(server), *arguments], self.user.environment))
 
     def install(self, member, server):
         self.assertEqual(member.terminate(), 0, member.log_tail())
@@ -161,6 +163,46 @@ class ManagedUpgrade(unittest.TestCase):
             member.kvctl("get", "app/key")  # with the administrator's context on that machine
         self.check_login()
 
+    def publish(self, server, release):
+        source = pathlib.Path(self.user.dir, "source")
+        source.mkdir(exist_ok=True)
+        (source / "app.conf").write_text(release)
+        self.user.server = server
+        self.user.kvctl("import", str(source), "--prefix", "app/web", "--release-id", release,
+                        "--keep", "2")
+
+    @unittest.skipUnless(HAS_VERSION_10, "a higher cluster version rules out the downgrade")
+    def test_all_members_are_downgraded_after_upgrade_finish(self):
+        cluster, m1 = self.cluster, self.cluster.members[0]
+        holder = self.background("lock", "app/lock", "--ttl", "60", server=SERVER)
+        holder.wait_line("app/lock/")
+        held = list(m1.client.prefix(b"app/lock/").kvs)
+        watch = self.background("watch", "app/load/", "--prefix", "--rev", "1")
+        self.publish(OLD, "v0")
+        for name, server in (("old", OLD), ("new", SERVER)):
+            self.background("reload", "--prefix", "app/web", "--name", name, "--into",
+                            os.path.join(self.user.dir, name), "--each", "--", "true",
+                            server=server)
+        for member in cluster.members:
+            self.load(member)
+
+        for release, server, other in (("v1", SERVER, OLD), ("v2", OLD, SERVER),
+                                       ("v3", SERVER, OLD)):
+            for member in cluster.members:
+                self.install(member, server)
+            eventually("the upgrade is finalized",
+                       lambda: m1.kvctl("upgrade", "finish", "--require-complete"))
+            m1.kvctl("defrag", "--cluster")  # the next version opens rewritten files
+            self.publish(other, release)
+            self.user.server = server
+            eventually("both hosts run it", lambda r=release: r + "  2 hosts" in
+                       self.user.kvctl("release", "status", "app/web").stdout)
+
+        self.check_writes(watch)
+        self.assertEqual(list(m1.client.prefix(b"app/lock/").kvs), held)
+        self.assertEqual(holder.interrupt(), 0, holder.errors)
+        self.check_login()
+
     def test_a_mixed_cluster_rotates_its_ca(self):
         m1, m2, _ = self.cluster.members
         old_ca = read(m1.trust_dir + "/ca.crt")
@@ -191,8 +233,7 @@ class ManagedUpgrade(unittest.TestCase):
 
     def test_deleting_a_user_passes_no_lock_on_at_any_stage(self):
         m1, m2, m3 = self.cluster.members
-        commit = os.path.basename(os.path.normpath(os.environ["RELEASED"]))
-        before = "requires cluster version 10" if commit in BEFORE_VERSION_10 else "is closed"
+        before = "is closed" if HAS_VERSION_10 else "requires cluster version 10"
         self.assertIn(before, self.delete_holder("old"))
         self.install(m1, SERVER)
         self.assertIn(before, self.delete_holder("mixed"))
