@@ -1,0 +1,161 @@
+#!/usr/bin/env tests/tools/python
+"""The smallest scripts that notice each upgrade note of 0.8.0, with the results of 0.7.0 and of
+this version. Equal results belong to harmless scripts that must keep working.
+
+RELEASED is the tree of 0.7.0.
+"""
+
+import os
+import unittest
+
+from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of
+from tests.compat.versions import released_server
+from tests.harness import report
+from tests.harness.cluster import SERVER, eventually
+from tests.harness.cutover import CHOSEN, SECONDS, CutoverCase, Gate, Step
+from tests.harness.managed import run
+from tests.harness.process import Running
+
+STAGE = 3
+NEEDS = ["servers", "released-c11b3cf7"]
+
+OLD = released_server()
+EARLIER, LATER = "1700000000", "1700000060"
+
+# A script has a directory and a prefix $P of its own. Only descriptor 3 is compared.
+PRELUDE = f"""
+mkdir -p "$DIR/conf"; cd "$DIR"; echo 1 >conf/a; exec 3>&1 >&2
+code() {{ "$@" && echo 0 >&3 || echo $? >&3; }}
+revision() {{ kvctl get $P/a -w json | jq .header.revision; }}
+job() {{ kvctl lock $P/$1 --once-per 8760h -- echo ran >&3; }}
+setting() {{ kvctl put $P/billing.period {EARLIER}; kvctl put $P/billing.period {LATER}; }}
+show() {{ kvctl get $P/billing.period --print-value-only >&3; }}
+load() {{ echo billing.period=$1 | kvctl load - --format properties --prefix $P $2; }}
+releases() {{
+    for i in 1 2; do echo $i >conf/a; kvctl import conf --prefix $P --release-id v$i; done
+}}
+hold() {{
+    lease=$(kvctl lease grant 600 | cut -d' ' -f2)
+    kvctl put $P/$1/$(printf %x 0x$lease) '' --lease $lease
+}}
+try() {{ code kvctl lock $P/$1 --try -- true; }}
+"""
+
+# The script, its output with 0.7.0, and its output with this version.
+SCRIPTS = (
+    # 0.7.0 gave a lock a second holder, or ran a job twice.
+    ("hold a; kvctl import conf --prefix $P --prune; try a", "0", "121"),
+    ("hold a; kvctl undo $(revision) --prefix $P/; try a", "0", "121"),
+    ("job b; kvctl import conf --prefix $P --prune; job b", "ran ran", "ran"),
+    (f"job billing; load {EARLIER} --overwrite; job billing", "ran ran", "ran"),
+    ("releases; hold releases/v1/b; code kvctl release delete $P v1 --force; try releases/v1/b",
+     "0 0", "4 121"),
+    ("releases; job releases/v1/b; code kvctl release delete $P v1 --force; job releases/v1/b",
+     "ran 0 ran", "ran 4"),
+    # A known exception to the first promise: this setting has the name and value of a job's record.
+    (f"setting; load {EARLIER} --overwrite; show", EARLIER, LATER),
+    ("setting; kvctl undo $(revision) --prefix $P/; show", EARLIER, LATER),
+    ("setting; kvctl import conf --prefix $P --prune; show", "", LATER),
+    # Other settings with such a name are not affected.
+    ("kvctl put $P/billing.period 30; load 7 --overwrite; show", "7", "7"),
+    # New options and messages take nothing away.
+    ("code kvctl lock $P/a echo --detach", "128", "128"),
+    ("kvctl lock $P/a -- echo --detach >&3", "--detach", "--detach"),
+    ("code kvctl get other; code kvctl put other 1", "1 1", "1 1"),
+    ("kvctl put $P/a 1; kvctl del $P/a $P/b >&3", "1", "1"),
+)
+
+
+class Cluster(unittest.TestCase):
+    server = SERVER
+
+    def setUp(self):
+        name = "notes-" + "-".join(self.id().split(".")[-2:])
+        self.cluster = self.enterContext(VersionedManagedCluster(name, 1, server=self.server))
+        self.cluster.start_and_wait().add_writer("app")
+        self.member, self.user = self.cluster.members[0], self.cluster.login("app")
+
+    def shell(self, script, name):
+        path = os.path.dirname(kvctl_of(self.server)) + os.pathsep + os.environ["PATH"]
+        return run(["bash", "-ec", PRELUDE + script], dict(
+            self.user.environment, PATH=path, P=f"app/{name}", DIR=f"{self.user.dir}/{name}",
+            ADMIN=self.member.contexts_file))
+
+    def test_scripts(self):
+        for number, (script, old, new) in enumerate(SCRIPTS):
+            with self.subTest(script):
+                done = self.shell(script, number)
+                self.assertEqual(" ".join(done.stdout.split()), old if self.server == OLD else new,
+                                 done.stderr)
+
+    def test_stop_records(self):
+        def listed():
+            return {kv.key for kv in client.prefix(b"app/web.hosts/h").kvs}
+
+        client, most = self.member.client, 19 if self.server == OLD else 17
+        self.shell("releases", "web")
+        for number in range(19):
+            command = [kvctl_of(self.server), "reload", "--prefix", "app/web", "--name",
+                       f"h{number}", "--into", self.user.dir + "/host", "--each", "--", "true"]
+            with Running(command, self.user.environment) as host:
+                eventually("it reports", lambda n=number: b"app/web.hosts/h%d" % n in listed())
+                eventually("it has replaced a record", lambda: len(listed()) <= most)
+                host.interrupt()
+        self.assertEqual(len(listed()), most)
+
+    def test_a_third_of_the_file_is_unused(self):
+        def size():
+            return self.member.metric_values("etcd_mvcc_db_total_size_in_bytes")[0] / (1 << 20)
+
+        client = self.member.client
+        for number in range(18):
+            client.put(b"%d/%d" % (number % 3, number), os.urandom(1 << 20))
+        eventually("the file grows", lambda: size() > 18)
+        self.member.kvctl("del", "--prefix", "0/")
+        self.member.kvctl("compaction", str(client.put(b"a", b"1")), "--physical")
+        backup = self.user.dir + "/backup.db"
+        self.member.kvctl("snapshot", "save", backup)  # waits for a rewrite that is due
+        self.assertEqual(os.path.getsize(backup) >> 20, 12 if self.server == OLD else 18)
+        self.member.kvctl("defrag")
+        self.assertLess(size(), 13)
+
+
+class OldCluster(Cluster):
+    server = OLD
+
+
+class Mirror(CutoverCase):
+    server = SERVER
+
+    def test_an_interrupted_mirror(self):
+        """With 0.7.0, the key is permanent at this point."""
+        self.start_mirror(program=kvctl_of(self.server))
+        gate = Gate(self.relay, Step.GRANT)
+        self.addCleanup(gate.release, deliver=False)
+        self.fail_over()
+        gate.wait()
+        lease, _, _ = self.target.keys()[b"/services/%d" % CHOSEN]
+        self.assertEqual(lease == 0, self.server == OLD)
+
+    def test_a_cutover_loses_its_mirror(self):
+        """0.7.0 opens the target, where the lock of a live client then expires."""
+        program = kvctl_of(self.server)
+        self.source.add_client(99, ttl=10)
+        self.keep_alive(99)
+        self.start_mirror(program=program)
+        gate = Gate(self.new_relay(), 1, b'"frozen"')
+        command = self.start("cutover", program=program, via=gate.relay)
+        gate.wait()
+        self.lose_mirror()
+        gate.release()
+        self.assertEqual(command.wait(SECONDS), 0 if self.server == OLD else 4, command.errors)
+        eventually("the lock expires", lambda: b"/lock99/63" not in self.target.keys(), SECONDS)
+        self.assertIn(b"/lock99/63", self.source.keys())
+
+
+class OldMirror(Mirror):
+    server = OLD
+
+
+if __name__ == "__main__":
+    report.main()
