@@ -14,6 +14,11 @@ const EXCERPT_LENGTH = 220;
 const STOP_WORDS = new Set(("a an and are as at be by can do does for from how i if in is it its " +
     "me my of on or our s should that the their them this to was we what when which with you " +
     "your").split(" "));
+// Terms that people write as one word or as two.
+const COMPOUNDS = new RegExp("\\b(" + [
+    "roll back", "roll out", "back up", "set up", "shut down", "fail over", "data centers?",
+    "host names?", "file systems?", "read only", "off site", "red hat",
+].join("|").replaceAll(" ", "[ -]") + ")\\b", "g");
 const SYNONYMS = [
     "member node server machine", "delete remove", "show see list print", "add create",
     "prefix folder directory path", "configuration config settings", "certificate cert",
@@ -21,10 +26,14 @@ const SYNONYMS = [
     "change edit update modify", "dead died failed down lost", "permission access rights",
     "undo revert rollback", "restore recover", "maximum max limit", "big large size",
     "administrator admin", "kubernetes k8s", "go golang", "lock mutex", "environment env",
+    "datacenter region zone", "rhel redhat centos rocky", "multi multiple several",
+    "schedule nightly daily hourly", "archive tarball", "verify check validate",
+    "health healthcheck",
 ].map(terms);
 
 function words(text) {
-    return (text.toLowerCase().match(/[a-z0-9]+/g) || []).filter(word => !STOP_WORDS.has(word));
+    const joined = text.toLowerCase().replace(COMPOUNDS, found => found.replace(/[ -]/, ""));
+    return (joined.match(/[a-z0-9]+/g) || []).filter(word => !STOP_WORDS.has(word));
 }
 
 function terms(text) {
@@ -80,7 +89,8 @@ function marked(text, wanted) {
 function shown({location, title, text, score = 0}, wanted) {
     const excerpt = text.length <= EXCERPT_LENGTH ? text :
         text.slice(0, EXCERPT_LENGTH).replace(/\S*$/, "…");
-    return {location, score, title: marked(title, wanted), text: marked(excerpt, wanted), terms: {}};
+    return {location, score, title: marked(title, wanted), text: marked(excerpt, wanted),
+            terms: {}};
 }
 
 // One list for each page, which the theme expects to include the page's opening.
@@ -104,6 +114,7 @@ onmessage = ({data: {type, data}}) => {
     if (type === SETUP) {
         postMessage({type: READY});
     } else {
-        postMessage({type: RESULT, data: {items: data ? search(built ||= buildIndex(), data) : []}});
+        const items = data ? search(built ||= buildIndex(), data) : [];
+        postMessage({type: RESULT, data: {items}});
     }
 };

@@ -51,7 +51,7 @@ def sections() -> list[dict[str, str]]:
 
 def on_post_page(html: str, page: Page, **_: Any) -> str:
     """The script must run before the theme's own, which follows </main>."""
-    contents[page.url] = page.content
+    contents[page.url] = page.content or ""
     top = "../" * page.url.count("/")
     return html.replace("</main>", f'</main><script src="{top}search/start.js"></script>')
 

@@ -60,6 +60,15 @@ class Administration(manual.PageTest):
         self.follow("administration.md", "Start the cluster after a shutdown or power outage",
                     before={"kvctl get": lambda: self.wait_healthy("admin")})
 
+    def move_data(self):
+        self.must("m3", "mount -t tmpfs none /mnt && mkdir /mnt/data")
+        self.examples["systemctl daemon-reload"] = "true"
+        self.follow("administration.md", "Move the data directory to another disk",
+                    before={"endpoint health": lambda: self.wait_healthy("admin")})
+        self.must("admin", "kvctl put written after-the-move")
+        eventually("the new disk has the write",
+                   lambda: self.must("m3", "grep -rl after-the-move /mnt/data/kvd"), SECONDS, 0.3)
+
     def test_every_command_runs_as_printed(self):
         install_script("journalctl", JOURNALCTL % shlex.quote(self.site.logs))
         install_script("ssh", SSH)
@@ -71,6 +80,7 @@ class Administration(manual.PageTest):
         self.change_settings()
         self.follow("administration.md", "Check which version is running")
         self.follow("administration.md", "Where the data directory and other files are stored")
+        self.move_data()
         self.follow("administration.md", "Which ports to open in the firewall")
         self.follow("administration.md", "Enable shell completion (bash, zsh, fish)")
         self.must("admin", "source .bashrc && complete -p kvctl")

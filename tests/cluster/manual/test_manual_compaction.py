@@ -46,12 +46,18 @@ class Compaction(manual.PageTest):
         self.assertIn('"option":"user-rate-limit","value":"500"', log)
         self.follow("limits.md", 'Store larger values ("request is too large")')
 
+    def read_pages(self):
+        self.must("app", "for key in /a /b /c /d 0; do kvctl put /app/jobs$key x; done")
+        printed = self.follow("limits.md", "Read many keys in pages (pagination)")
+        self.assertEqual([len(page.split()) for page in printed], [3, 2])
+
     def test_every_command_runs_as_printed(self):
         self.install_as_in_the_guide()
         eventually("each member has a backup", lambda: all(
             " to " in self.must(prompt, "kvctl snapshot list /var/backups/kvd")
             for prompt in ("m1", "m2", "m3")), SECONDS, 0.3)
         self.free_space()
+        self.read_pages()
         self.change_limits()
         for page in ("compaction.md", "limits.md", "overload.md"):
             self.assert_followed(page)
