@@ -515,6 +515,7 @@ def repository(effort):
         script("chaos/write_gaps", "tests/chaos/test_write_gaps.py", 600),
         script("mutation_operators", "tests/mutate/test_mutants.py", 600),
         script("docs/reference", "tests/docs/test_reference.py", 600),
+        script("docs/source_archive", "tests/docs/test_source_archive.py", 600),
     ]
 
 
