@@ -116,15 +116,29 @@ class Recipes(Case):
         self.act_as("ci", "readwrite /app/ --prefix", "readwrite /locks/app/ --prefix")
         page = pathlib.Path(ROOT, "docs", "recipes.md").read_text(encoding="utf-8")
         section = page.split(f"\n## {heading}\n")[1]
-        self.write("recipe", textwrap.dedent(re.search(r"(?m)(^    .*\n)+", section)[0]))
+        blocks = list(map(textwrap.dedent, re.findall(r"(?m)(?:^    .*\n)+", section)))
+        self.write("recipe", blocks[0])
+        return blocks
 
     def test_the_pipeline_publishes_only_under_its_lock_and_always_unlocks(self):
         self.recipe("Hold a lock across the steps of a pipeline")
         lose = "kvctl del --prefix /locks/app/deploy/"
-        for step, code in (("exit 9", 9), ("kill $PPID", 1), (lose, 7), ("true", 0)):
+        for step, code in (("exit 9", 9), ("kill $PPID", 1), (lose, 7), (lose + "; exit 9", 9),
+                           ("true", 0)):
             self.write("conf/port", "80")
             self.write("migrate", "#!/bin/sh\n" + step)
             self.exits(code, "chmod +x migrate; sh recipe")
+            self.assertEqual(self.pairs("/locks/app/deploy/"), {})
+            self.assertEqual("current" in self.pairs("/app/prod/"), code == 0)
+
+    def test_the_pipeline_of_an_older_commit_publishes_nothing(self):
+        script, check = self.recipe("Hold a lock across the steps of a pipeline")[:2]
+        self.write("recipe", script.replace("./migrate", check))
+        self.write("conf/port", "80")
+        commit = "git -c user.name=ci -c user.email=ci commit -q --allow-empty -m change"
+        self.exits(0, f"git init -qb main; git remote add origin .; {commit}; {commit}")
+        for revision, code in (("main~", 1), ("main", 0)):
+            self.exits(code, f"git checkout -q {revision}; sh recipe")
             self.assertEqual(self.pairs("/locks/app/deploy/"), {})
             self.assertEqual("current" in self.pairs("/app/prod/"), code == 0)
 
