@@ -119,7 +119,7 @@ static void print_json(struct session *session, const struct undo *undo, bool dr
 
 static void print_text(FILE *out, const struct undo *undo, bool dry_run)
 {
-    const char *are = undo->done == 1 ? "key restored" : "keys restored";
+    size_t restored = undo->done - undo->deleted;
     const char *name = last_writer_name(&undo->by);
     const char *of = *name != '\0' ? " made by " : "";
     char *by = plain_text(slice_str(name), strlen(name));
@@ -128,8 +128,12 @@ static void print_text(FILE *out, const struct undo *undo, bool dry_run)
         fprintf(out, "would undo revision %" PRId64 "%s%s: %zu key%s\n", undo->revision,
                 of, by, undo->done, undo->done == 1 ? "" : "s");
     } else if (undo->done > 0) {
-        fprintf(out, "undid revision %" PRId64 "%s%s: %zu %s, at revision %" PRId64 "\n",
-                undo->revision, of, by, undo->done, are, undo->done_at);
+        fprintf(out, "undid revision %" PRId64 "%s%s: %zu key%s restored",
+                undo->revision, of, by, restored, restored == 1 ? "" : "s");
+        if (undo->deleted > 0) {
+            fprintf(out, ", %zu deleted", undo->deleted);
+        }
+        fprintf(out, ", at revision %" PRId64 "\n", undo->done_at);
     } else if (undo->locks.n > 0) {
         fprintf(out, "revision %" PRId64 "%s%s: no key restored\n", undo->revision, of,
                 by);
@@ -152,8 +156,8 @@ static int revert(struct undo *undo, struct err *err)
 
     rc = rc == 0 ? undo_do(undo, err) : rc;
     if (rc != 0 && undo->done > 0) {
-        fprintf(stderr, "%zu of %zu keys were restored before this error:\n", undo->done,
-                undo->n);
+        fprintf(stderr, "%zu of %zu keys were %s before this error:\n", undo->done,
+                undo->n, undo->deleted > 0 ? "restored or deleted" : "restored");
     }
     return rc;
 }

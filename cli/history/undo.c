@@ -442,6 +442,7 @@ static int revert_batch(struct undo *undo, const struct batch *batch, size_t *se
     struct kvd_txn_result *result = NULL;
     struct kvd_error error;
     size_t bytes = TXN_BUILD_ENVELOPE;
+    size_t deleted = 0;
     size_t n = 0;
     size_t i;
     int rc = 0;
@@ -459,6 +460,7 @@ static int revert_batch(struct undo *undo, const struct batch *batch, size_t *se
                 break;
             }
             add_key(undo, txn, key, &batch->pairs[i]);
+            deleted += batch->pairs[i].was == NULL;
             n++;
         }
     }
@@ -470,6 +472,7 @@ static int revert_batch(struct undo *undo, const struct batch *batch, size_t *se
     if (rc == 0 && (n == 0 || result->succeeded)) {
         *settled = i;
         undo->done += n;
+        undo->deleted += deleted;
         undo->done_at = n > 0 ? result->revision : undo->done_at;
     }
     kvd_txn_result_free(result);

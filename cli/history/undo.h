@@ -32,7 +32,8 @@ struct undo {
     struct lock_skips locks; /* set by undo_check */
     struct undo_key *keys;
     size_t n;
-    size_t done;     /* keys restored by undo_do */
+    size_t done;     /* keys restored or deleted by undo_do */
+    size_t deleted;  /* those of them that were deleted */
     size_t ended;    /* keys skipped because their lease no longer exists */
     int64_t done_at; /* revision of the last transaction, or 0 */
     bool quiet;      /* private from here on; the range is unchanged since the revision */

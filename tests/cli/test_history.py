@@ -105,8 +105,8 @@ class Undo(kvctl.Case):
                          "file\n+1\n\\ No newline at end of file\nwould undo revision %d made "
                          "by BY: 1 key\n" % (BASE, BASE, revision))
         self.assertEqual(self.values(), {"/a": "2", "/c": "2"})
-        self.assertEqual(self.undo(revision), "undid revision %d made by BY: 3 keys "
-                         "restored, at revision REV\n" % revision)
+        self.assertEqual(self.undo(revision), "undid revision %d made by BY: 2 keys "
+                         "restored, 1 deleted, at revision REV\n" % revision)
         self.assertEqual(self.values(), before)
         self.assertEqual(self.undo(revision), "revision %d made by BY is already undone\n"
                          % revision)
@@ -114,6 +114,7 @@ class Undo(kvctl.Case):
                          "undid revision %d made by BY: 1 key restored, at revision REV\n"
                          % (revision + 1), "an undo can be undone")
         self.assertEqual(self.values(), {"/a": "1", "/b": "1", "/c": "2"})
+        self.assertIn(": 0 keys restored, 1 deleted, at", self.undo(self.revision()))
 
     def test_later_changes_are_kept(self):
         self.out("put", BASE + "/a", "1")
