@@ -11,6 +11,7 @@
 #include "base/prefix.h"
 #include "cli/context.h"
 #include "cli/lib/socket.h"
+#include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 
 #define DIAL_MS    300
@@ -52,15 +53,18 @@ static struct kvd_result *first_key(const struct names *names, struct slice from
 {
     static const struct kvd_get_options options = {
         .limit = 1, .keys_only = true, .serializable = true};
-    struct kvd_keys keys = {KVD_FROM, {from.ptr, from.len}, {NULL, 0}};
-    size_t len = strlen(names->typed);
+    /* The user may lack permission to read beyond the prefix. */
+    ProtobufCBinaryData end =
+        key_range_of_prefix(slice_str(names->typed), &names->session->arena).range_end;
+    struct kvd_keys keys = {end.data[0] != 0 ? KVD_UNTIL : KVD_FROM,
+                            {from.ptr, from.len},
+                            {end.data, end.len}};
     struct kvd_result *found;
 
     if (kvd_get(names->client, keys, &options, &found, NULL) != 0) {
         return NULL;
     }
-    if (found->n_kvs == 0 || found->kvs[0].key.len < len ||
-        memcmp(found->kvs[0].key.ptr, names->typed, len) != 0) {
+    if (found->n_kvs == 0) {
         kvd_result_free(found);
         return NULL;
     }

@@ -13,6 +13,7 @@ import time
 import unittest
 
 from tests.harness import cli as kvctl, timing
+from tests.harness.cli_servers import needs_managed
 
 STAGE = 2
 NEEDS = ["servers"]
@@ -78,6 +79,15 @@ class Words(unittest.TestCase):
                          ("keys", [BASE + "/k/a/", BASE + "/k/a0", BASE + "/k/b"]))
         self.assertEqual(self.offered("del", BASE + "/k/a/"),
                          ("keys", [BASE + "/k/a/1", BASE + "/k/a/2"]))
+
+    @needs_managed
+    def test_keys_complete_for_a_restricted_user(self):
+        for key in ("/own/a/1", "/own/b", "/own0"):
+            kvctl.run(["put", BASE + key, "x"])
+        user = kvctl.server.user_with("tab", f"read {BASE}/own/ --prefix")
+        done = user.kvctl("completion", "words", "--", "get", BASE + "/own/")
+        self.assertEqual(done.stdout.split(), ["keys", BASE + "/own/a/", BASE + "/own/b"])
+        self.assertIn("/", self.offered("get", "")[1])
 
     def test_releases_are_found_by_the_prefix_before_them(self):
         for release in ("v1", "v2"):
