@@ -123,7 +123,6 @@ static void collect(struct status *s)
     reader = find_reader(&s->sources);
     check_readable(s, reader, &failure);
     failure_report(&failure, reader, &s->findings);
-    s->findings.is_incomplete |= failure.err.code != 0; /* these keys are readable */
     findings_sort(&s->findings);
 }
 

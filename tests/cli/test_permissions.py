@@ -7,6 +7,8 @@ import os
 import random
 import re
 import subprocess
+import tempfile
+from pathlib import Path
 
 from tests.harness import cli as kvctl
 from tests.harness.cli import BASE, CONDITION, ERROR
@@ -73,6 +75,17 @@ class Readable(Case):
             text = user.kvctl("status").stdout
             self.assertIn(f"No problems found in what {name} may read.\n", text)
             self.assertNotIn("denied", text)
+
+    def test_status_continues_after_host_reports_that_are_denied(self):
+        server = self.start_server()
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        Path(folder, "file").write_text("1")
+        for prefix in ("/app", "/app/web"):
+            server.kvctl("import", folder, "--prefix", prefix, "--release")
+        user = server.user_with("reader", "read /app/ --prefix")
+        self.assertIn("No problems found in what reader may read.\n", user.kvctl("status").stdout)
+        server.kvctl("put", "/app/web/current", "nothing")
+        self.assertIn("names no release of /app/web", user.kvctl("status", check=False).stdout)
 
     def test_root_reads_everything(self):
         self.store({b"a": b""})
