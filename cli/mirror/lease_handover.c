@@ -46,7 +46,7 @@ static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *er
             rc = deletes != NULL ? late_deletes_apply(m, deletes, POLL_MS, err)
                                  : mirror_wait(m, POLL_MS);
         }
-    } while (rc == 0 && m->leases.by_id.n > 0);
+    } while (rc == 0 && mirror_leases_count(&m->leases) > 0);
     if (rc == 0) {
         report_print(
             &m->report, "No lease is left at the source: the migration is complete.%s",

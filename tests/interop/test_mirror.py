@@ -544,6 +544,19 @@ class FromEtcd(unittest.TestCase):
                 b"job/1": b"written since", b"job/2": b""})
             self.assertIn('"job/1" was deleted at the source', mirror.log())
 
+    def test_a_lost_lock_delays_the_completion(self):
+        source, target = self.sides
+        with Mirror(source, target) as mirror:
+            with Holder(source, 3) as holder:
+                mirror.wait_equal()
+                self.must(mirror, "mirror cutover")
+                mirror.process.send_signal(signal.SIGSTOP)
+                eventually("the lock expires", lambda: not target.get(holder.key))
+                mirror.process.send_signal(signal.SIGCONT)
+                eventually("it is named", lambda: '"lock" can have two holders' in mirror.log())
+                self.assertRaises(subprocess.TimeoutExpired, mirror.process.wait, 3)
+            self.assertEqual(mirror.process.wait(30), 0)
+
     def test_prefixes(self):
         source, target = self.sides
         source.puts([(b"a/1", b"1"), (b"a/2", b"2"), (b"b/1", b"3")])
