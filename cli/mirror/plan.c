@@ -179,10 +179,14 @@ static int check_known(struct mirror *m, struct err *err)
     if (m->mark.source != m->from.cluster ||
         m->mark.prefix != mark_prefix(m->scope.from)) {
         m->report.diverged = m->mark.source != m->from.cluster;
-        return mirror_refuse(m, err,
-                             "the target is the mirror of another cluster (%llx) or of "
-                             "another prefix; " REPLACE,
-                             (unsigned long long)m->mark.source);
+        return mirror_refuse(
+            m, err,
+            "the target is the mirror of another cluster (%llx) or of "
+            "another prefix; it is unchanged and may hold the only copy. "
+            "Check the source and the prefix. If the mirrored cluster is lost, promote "
+            "the target with kvctl mirror cutover --source-lost --force. If the target's "
+            "data is not needed, " REPLACE,
+            (unsigned long long)m->mark.source);
     }
     return m->mark.state == MARK_EXACT ? check_unchanged(m, m->mark_revision, err) : 0;
 }

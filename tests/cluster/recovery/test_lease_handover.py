@@ -105,6 +105,17 @@ class Handover(CutoverCase):
             {**environment(), "KVCTL_FROM_PASSWORD": "secret"}))
         self.assert_completes(warnings=0)
 
+    def test_the_refusal_of_another_source_says_how_to_keep_the_data(self):
+        self.source.call(KV + "Put", key=b"/key")
+        self.assertEqual(self.start("--once").wait(SECONDS), 0)
+        self.source = self.start_site("rebuilt", 1, self.target_server())
+        refused = self.start()
+        self.assertEqual(refused.wait(SECONDS), 4)
+        remedy = re.search(r"only copy.* kvctl mirror (.*?)\.", refused.err.decode())
+        self.assertTrue(remedy, refused.errors)
+        self.assertEqual(self.start(*remedy[1].split()).wait(SECONDS), 0)
+        self.assertIn(b"/key", self.target.keys())
+
 
 if __name__ == "__main__":
     report.main()
