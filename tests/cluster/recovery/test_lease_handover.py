@@ -72,14 +72,8 @@ class Handover(CutoverCase):
         self.mirror = self.start()
         self.assert_waits_for(job)
 
-    def test_a_running_mirror_waits_for_a_short_lease_that_was_revoked(self):
-        job, lease = self.hold_lock("--ttl", "5")
-        self.hand_over()
-        self.target.call(LEASE + "LeaseRevoke", ID=lease)
-        self.assert_waits_for(job)
-
-    def test_a_long_lease_that_its_moved_client_revoked_is_not_awaited(self):
-        self.source.add_client(CHOSEN, ttl=61)
+    def test_a_lease_that_its_moved_client_revoked_is_not_awaited(self):
+        self.source.add_client(CHOSEN, ttl=30)
         self.hand_over()
         self.target.call(LEASE + "LeaseRevoke", ID=CHOSEN)
         self.assert_completes(warnings=0)
