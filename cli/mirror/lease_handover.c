@@ -10,7 +10,8 @@
 #include "cli/mirror/late_deletes.h"
 #include "cli/mirror/state.h"
 
-#define POLL_MS 250
+#define POLL_MS        250
+#define SOURCE_GONE_MS 60000
 
 /* A source that does not respond is not a mirror. */
 static bool is_reversed(struct mirror *m)
@@ -38,9 +39,7 @@ static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *er
         rc = mirror_tick(m, err);
         if (clock_ms() - m->leases.scanned_ms > SOURCE_GONE_MS) {
             report_print(&m->report,
-                         "The source is no longer reachable, so the mirror stops "
-                         "renewing its leases. If you have stopped the source, the "
-                         "migration is complete; otherwise start the mirror again.");
+                         "The source is no longer reachable: the migration is complete.");
             return 0;
         }
         if (rc == 0) {

@@ -17,9 +17,6 @@
 #include "cli/mirror/side.h"
 #include "cli/pool.h"
 
-/* How long the mirror waits for an unreachable source after a planned cutover. */
-#define SOURCE_GONE_MS 60000
-
 struct mirror_options {
     const char *prefix;
     const char *to_prefix;
@@ -54,16 +51,15 @@ struct mirror {
     struct pool *pool;
     struct batch_limits limits; /* of a transaction of the target */
     struct report report;
-    char *metrics_file;     /* the option, with links followed */
-    int64_t unreachable_ms; /* since when the source is awaited; or 0 */
-    bool connected;         /* both sides have responded once */
-    bool checked;           /* plan_check has passed */
-    bool replaces;          /* --replace was given, and has not taken effect yet */
-    bool cannot_advance;    /* the target rejected AdvanceRevision */
-    bool handed_over;       /* the last attempt found the cutover complete */
-    bool refused;           /* permanent failure: do not retry */
-    bool leases_kept;       /* this process has kept the target's leases alive */
-    bool must_compare;      /* changes were missed, or a lost lease deleted keys */
+    char *metrics_file;  /* the option, with links followed */
+    bool connected;      /* both sides have responded once */
+    bool checked;        /* plan_check has passed */
+    bool replaces;       /* --replace was given, and has not taken effect yet */
+    bool cannot_advance; /* the target rejected AdvanceRevision */
+    bool handed_over;    /* the last attempt found the cutover complete */
+    bool refused;        /* permanent failure: do not retry */
+    bool leases_kept;    /* this process has kept the target's leases alive */
+    bool must_compare;   /* changes were missed, or a lost lease deleted keys */
     int64_t next_tick_ms;
     int64_t next_cutover_ms;
 };

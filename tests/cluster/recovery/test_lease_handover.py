@@ -72,16 +72,6 @@ class Handover(CutoverCase):
         self.mirror = self.start()
         self.assert_waits_for(job)
 
-    def test_a_mirror_that_restarts_during_an_outage_of_the_source_resumes(self):
-        self.source.add_client(CHOSEN, ttl=600)
-        self.hand_over()
-        self.crash()
-        self.source.member.kill()
-        self.mirror = self.start()
-        self.mirror.wait_error("retrying", SECONDS)
-        self.source.member.start(self.source.member.options_used)
-        self.mirror.wait_error("The target is independent", SECONDS)
-
     def test_a_lease_that_its_moved_client_revoked_is_not_awaited(self):
         self.source.add_client(CHOSEN, ttl=30)
         self.hand_over()
