@@ -4,7 +4,7 @@
 #include "base/limits.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
-#include "cli/release/lock_state.h"
+#include "cli/release/period_history.h"
 #include "cli/release/preflight.h"
 
 #define DIFF_PAGE_BYTES (512 * KIB) /* a larger response delays other clients */
@@ -32,8 +32,7 @@ static enum exact_action decide(struct slice key, struct key_state then,
     if (then.exists && now.exists && slice_eq(then.value, now.value)) {
         return EXACT_UNCHANGED;
     }
-    if (lock_state_check(key, now, then) != LOCK_STATE_NONE ||
-        lock_state_resembles_period(key, now, then) || is_record(key)) {
+    if (lock_state_resembles_period(key, now, then) || is_record(key)) {
         return EXACT_RECORD;
     }
     if (!then.exists) {
@@ -47,11 +46,28 @@ static struct slice after(struct slice prefix, struct slice key)
     return slice_of(key.ptr + prefix.len, key.len - prefix.len);
 }
 
+/* decide misses a period's record that would be overwritten with something else. */
+static int spare_record(struct exact_diff *diff, struct exact_change *change,
+                        struct key_state then, struct key_state now, struct err *err)
+{
+    enum lock_state state = lock_state_check(change->key, now, then);
+    int rc = period_history_resolve(session_client(diff->source->session), change->key,
+                                    change->mod_revision, &state, err);
+
+    if (state != LOCK_STATE_NONE) {
+        change->action = EXACT_RECORD;
+    }
+    return rc;
+}
+
 /* One of then and now may be NULL. */
 static int visit(struct exact_diff *diff, const Mvccpb__KeyValue *then,
                  const Mvccpb__KeyValue *now, struct arena *arena, struct err *err)
 {
     struct exact_change change = {.old_size = PREFLIGHT_ABSENT};
+    struct key_state earlier = key_state_of_message(then);
+    struct key_state current = key_state_of_message(now);
+    int rc = 0;
 
     if (then != NULL) {
         change.value = api_slice(then->value);
@@ -67,9 +83,11 @@ static int visit(struct exact_diff *diff, const Mvccpb__KeyValue *then,
         return err_set(err, KVD_INVALID,
                        "a key equals the prefix, so --to-prefix cannot be empty");
     }
-    change.action =
-        decide(change.key, key_state_of_message(then), key_state_of_message(now));
-    return diff->visit(diff->owner, &change, err);
+    change.action = decide(change.key, earlier, current);
+    if (change.action == EXACT_OVERWRITE) {
+        rc = spare_record(diff, &change, earlier, current, err);
+    }
+    return rc == 0 ? diff->visit(diff->owner, &change, err) : rc;
 }
 
 /* ---- the merge ---- */

@@ -14,7 +14,7 @@
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
-#include "cli/release/lock_state.h"
+#include "cli/release/period_history.h"
 #include "cli/txn/txn_build.h"
 
 #define TRIES      5 /* of a batch, while others change its keys or leases end */
@@ -69,6 +69,16 @@ static int check_lease(struct recover *recover, int64_t lease, struct kvd_error 
     return rc;
 }
 
+static int resolve_period(struct recover *recover, const struct kvd_kv *now,
+                          enum lock_state *state, struct kvd_error *error)
+{
+    struct err why;
+    int rc = period_history_resolve(kvd_inner(recover->client), slice_from(now->key),
+                                    now->mod_revision, state, &why);
+
+    return rc != 0 ? kvd_fail_from(error, &why, NULL) : 0;
+}
+
 /* now is NULL if the key does not exist. */
 static int decide(struct recover *recover, const struct recover_key *key,
                   const struct kvd_kv *now, enum recover_outcome *out,
@@ -77,7 +87,7 @@ static int decide(struct recover *recover, const struct recover_key *key,
     struct key_state next = {true, slice_from(key->value), key->lease};
     enum lock_state state =
         lock_state_check(slice_from(key->key), key_state_of_kv(now), next);
-    int rc = 0;
+    int rc;
 
     if (recover->strict &&
         lock_state_is_leased_or_record(slice_from(key->key), key_state_of_kv(now))) {
@@ -86,9 +96,17 @@ static int decide(struct recover *recover, const struct recover_key *key,
     }
     if (now != NULL && slice_eq(slice_from(now->value), slice_from(key->value))) {
         *out = RECOVER_UNCHANGED;
-    } else if (now != NULL && !recover->overwrite) {
+        return 0;
+    }
+    if (now != NULL && !recover->overwrite) {
         *out = RECOVER_KEPT;
-    } else if (lock_state_resembles_entry(slice_from(key->key), key->lease)) {
+        return 0;
+    }
+    rc = now != NULL ? resolve_period(recover, now, &state, error) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    if (lock_state_resembles_entry(slice_from(key->key), key->lease)) {
         *out = RECOVER_LOCK;
     } else if (state != LOCK_STATE_NONE) {
         *out = state == LOCK_STATE_ENTRY ? RECOVER_LOCK : RECOVER_RECORD;

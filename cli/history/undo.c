@@ -14,6 +14,7 @@
 #include "cli/history/recover.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
+#include "cli/release/period_history.h"
 #include "cli/txn/txn_build.h"
 
 #define PROGRESS_MS 200 /* without events, before requesting a progress notification */
@@ -322,6 +323,9 @@ static int classify_absent(struct undo *undo, const struct undo_key *key,
 static int classify(struct undo *undo, const struct undo_key *key,
                     const struct pair *pair, enum state *state, struct err *err)
 {
+    struct slice name = slice_of(key->key.ptr, key->key.len);
+    enum lock_state lock =
+        lock_state_check(name, key_state_of_kv(pair->now), key_state_of_kv(pair->was));
     int rc;
 
     *state = KEY_SAME;
@@ -335,10 +339,12 @@ static int classify(struct undo *undo, const struct undo_key *key,
             return rc;
         }
     }
-    if (lock_state_check(slice_of(key->key.ptr, key->key.len), key_state_of_kv(pair->now),
-                         key_state_of_kv(pair->was)) != LOCK_STATE_NONE) {
+    rc = period_history_resolve(session_client(undo->session), name,
+                                pair->now != NULL ? pair->now->mod_revision : 0, &lock,
+                                err);
+    if (rc != 0 || lock != LOCK_STATE_NONE) {
         *state = KEY_LOCK;
-        return 0;
+        return rc;
     }
     if (pair->now == NULL) {
         return classify_absent(undo, key, state, err);

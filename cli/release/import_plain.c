@@ -15,6 +15,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/release/lock_lookup.h"
 #include "cli/release/ownership.h"
+#include "cli/release/period_history.h"
 #include "cli/release/preflight.h"
 #include "cli/txn/txn_build.h"
 
@@ -115,14 +116,18 @@ static int show(struct merge *m, const Mvccpb__KeyValue *kv, const struct tree_f
 }
 
 /* Counts the key as skipped if the change would damage a lock. kv may be NULL. */
-static bool skips_lock(struct merge *m, struct slice key, const Mvccpb__KeyValue *kv,
-                       struct key_state next)
+static int check_lock(struct merge *m, struct slice key, const Mvccpb__KeyValue *kv,
+                      struct key_state next, bool *skips, struct err *err)
 {
-    if (lock_state_check(key, key_state_of_message(kv), next) == LOCK_STATE_NONE) {
-        return false;
+    enum lock_state state = lock_state_check(key, key_state_of_message(kv), next);
+    int rc = period_history_resolve(m->import->client, key,
+                                    kv != NULL ? kv->mod_revision : 0, &state, err);
+
+    *skips = state != LOCK_STATE_NONE;
+    if (rc == 0 && *skips) {
+        lock_skips_add(&m->result->locks, arena_dup(&m->import->session->arena, key));
     }
-    lock_skips_add(&m->result->locks, arena_dup(&m->import->session->arena, key));
-    return true;
+    return rc;
 }
 
 /* A file that the store does not have. */
@@ -132,6 +137,7 @@ static int add_new(struct merge *m, struct err *err)
     struct slice key = import_key(m->import->layout.base, file, m->arena);
     struct slice content;
     int64_t lease;
+    bool skips;
     int rc = end_run(m, err);
 
     rc = rc == 0 ? tree_read(m->import->tree, file, m->arena, &content, err) : rc;
@@ -139,7 +145,11 @@ static int add_new(struct merge *m, struct err *err)
         return rc;
     }
     rc = lock_lookup_exported(&m->lookup, key, content, &lease, &m->look_alikes, err);
-    if (rc != 0 || skips_lock(m, key, NULL, (struct key_state){true, content, lease})) {
+    if (rc == 0) {
+        rc = check_lock(m, key, NULL, (struct key_state){true, content, lease}, &skips,
+                        err);
+    }
+    if (rc != 0 || skips) {
         return rc;
     }
     rc = add_put(m, file, PREFLIGHT_ABSENT, content, err);
@@ -152,6 +162,7 @@ static int add_existing(struct merge *m, const Mvccpb__KeyValue *kv, struct err 
 {
     const struct tree_file *file = &m->import->tree->files[m->next++];
     struct slice content;
+    bool skips;
     int rc = end_run(m, err);
 
     rc = rc == 0 ? tree_read(m->import->tree, file, m->arena, &content, err) : rc;
@@ -162,8 +173,10 @@ static int add_existing(struct merge *m, const Mvccpb__KeyValue *kv, struct err 
         m->result->unchanged++;
         return 0;
     }
-    if (skips_lock(m, api_slice(kv->key), kv, (struct key_state){true, content, 0})) {
-        return 0;
+    rc = check_lock(m, api_slice(kv->key), kv, (struct key_state){true, content, 0},
+                    &skips, err);
+    if (rc != 0 || skips) {
+        return rc;
     }
     rc = add_put(m, file, kv->value.len, content, err);
     m->result->changed += rc == 0;
@@ -174,6 +187,8 @@ static int add_existing(struct merge *m, const Mvccpb__KeyValue *kv, struct err 
 static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *err)
 {
     struct slice key = arena_dup(m->arena, slice_of(kv->key.data, kv->key.len));
+    bool skips;
+    int rc;
 
     if (!m->import->options->prune) {
         struct key_state now = key_state_of_message(kv);
@@ -181,8 +196,9 @@ static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *er
         m->result->stale += lock_state_check(key, now, KEY_ABSENT) == LOCK_STATE_NONE;
         return 0;
     }
-    if (skips_lock(m, key, kv, KEY_ABSENT)) {
-        return end_run(m, err);
+    rc = check_lock(m, key, kv, KEY_ABSENT, &skips, err);
+    if (rc != 0 || skips) {
+        return rc == 0 ? end_run(m, err) : rc;
     }
     m->result->deleted++;
     preflight_add(&m->check, GUARD_DELETE, key, kv->value.len, slice_of(NULL, 0));

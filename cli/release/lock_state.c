@@ -74,7 +74,7 @@ enum lock_state lock_state_check(struct slice key, struct key_state now,
         return LOCK_STATE_RECORD;
     }
     if (lock_state_has_period_name(key) && sets_period_back(now, next)) {
-        return LOCK_STATE_RECORD;
+        return LOCK_STATE_PERIOD;
     }
     return LOCK_STATE_NONE;
 }
@@ -115,7 +115,7 @@ bool lock_state_is_leased_or_record(struct slice key, struct key_state now)
 
 bool lock_state_has_period_name(struct slice key)
 {
-    return slice_ends_with(key, ".period");
+    return slice_ends_with(key, LOCK_STATE_PERIOD_SUFFIX);
 }
 
 bool lock_state_resembles_entry(struct slice key, int64_t lease)

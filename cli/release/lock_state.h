@@ -4,7 +4,10 @@
  * Such a command passes each change to lock_state_check, skips and reports those that are
  * protected, and makes its write conditional on what it read. A range delete needs that
  * condition on the whole range, because a lock can be taken meanwhile. Each command has a
- * row in the table of the suite cli/lock_state. */
+ * row in the table of the suite cli/lock_state.
+ *
+ * A setting can look like a period's record, and released commands must still change it.
+ * They pass the result to period_history_resolve. */
 #ifndef KVD_CLI_RELEASE_LOCK_STATE_H
 #define KVD_CLI_RELEASE_LOCK_STATE_H
 
@@ -12,10 +15,13 @@
 #include "cli/lib/kvd.h"
 #include "rpc.pb-c.h"
 
+#define LOCK_STATE_PERIOD_SUFFIX ".period"
+
 enum lock_state {
     LOCK_STATE_NONE,   /* the change is allowed */
     LOCK_STATE_ENTRY,  /* a holder or waiter of a lock, semaphore or election */
     LOCK_STATE_RECORD, /* of a --once-per job, or of a forced release */
+    LOCK_STATE_PERIOD, /* a job's record or a setting; see period_history.h */
 };
 
 /* A key before or after a change. */

@@ -9,6 +9,7 @@
 #include "cli/print/key_range.h"
 #include "cli/print/print_ops.h"
 #include "cli/release/lock_lookup.h"
+#include "cli/release/period_history.h"
 
 static void add(struct owned *owned, struct owned_list *list, struct slice from,
                 struct slice to)
@@ -174,11 +175,16 @@ int owned_exclude_locks(struct owned *owned, struct client *client, struct err *
         struct lock_lookup lookup = {.client = client};
 
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
+            struct slice key = api_slice(page->kvs[i]->key);
             enum lock_state state;
 
             rc = lock_lookup_listed(&lookup, page, i, &state, err);
+            if (rc == 0) {
+                rc = period_history_resolve(client, key, page->kvs[i]->mod_revision,
+                                            &state, err);
+            }
             if (rc == 0 && state != LOCK_STATE_NONE) {
-                exclude_key(owned, arena_dup(owned->arena, api_slice(page->kvs[i]->key)));
+                exclude_key(owned, arena_dup(owned->arena, key));
             }
         }
         lock_lookup_close(&lookup);

@@ -12,6 +12,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 #include "cli/release/lock_lookup.h"
+#include "cli/release/period_history.h"
 #include "cli/release/rollback.h"
 #include "cli/release/switching.h"
 
@@ -158,22 +159,6 @@ static int refuse_locked(struct slice key, struct err *err)
     return ERR_UNSAFE;
 }
 
-/* A release that was made from an export has copies of records among its files. A key is
- * a file if it was written with the manifest, or if the release has no extra key. */
-static int check_record(struct client *client, struct slice release,
-                        const Mvccpb__KeyValue *kv, int64_t n_keys, struct arena *arena,
-                        struct err *err)
-{
-    struct release_manifest manifest;
-    int rc = release_manifest_read(client, release, 0, arena, &manifest, err);
-
-    if (rc != 0 || kv->mod_revision == manifest.revision ||
-        (manifest.valid && n_keys <= manifest.files)) {
-        return rc;
-    }
-    return refuse_locked(api_slice(kv->key), err);
-}
-
 int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
                           struct err *err)
 {
@@ -193,10 +178,12 @@ int retention_check_locks(struct client *client, struct slice release, int64_t *
             enum lock_state state;
 
             rc = lock_lookup_listed(&lookup, page, i, &state, err);
-            if (rc == 0 && state == LOCK_STATE_ENTRY) {
+            if (rc == 0) {
+                rc = period_history_resolve(client, api_slice(kv->key), kv->mod_revision,
+                                            &state, err);
+            }
+            if (rc == 0 && state != LOCK_STATE_NONE) {
                 rc = refuse_locked(api_slice(kv->key), err);
-            } else if (rc == 0 && state == LOCK_STATE_RECORD) {
-                rc = check_record(client, release, kv, page->count, &arena, err);
             }
         }
         lock_lookup_close(&lookup);

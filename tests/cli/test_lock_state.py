@@ -24,10 +24,10 @@ HOLDER, WAITER, RELEASED = f"lock/{LEASE:x}", f"lock/{OTHER:x}", f"released/{LEA
 LEADER = f"election/{LEASE:x}"
 EARLIER, LATER = "1700000000", "1700000060"
 
-# Each maps a name to its value and lease.
+# Each maps a name to its value and lease. The records are written while their locks are held.
 LOCKS = {HOLDER: ("", LEASE), WAITER: ("", OTHER), LEADER: ("new", LEASE),
          f"readers/{LEASE:x}.shared": ("", LEASE), f"semaphore/{LEASE:x}.slots-2.a": ("", LEASE),
-         "negative/-a": ("", -10), "job.period": (LATER, 0), "new.period": (LATER, 0)}
+         "negative/-a": ("", -10), "lock.period": (LATER, 0), "election.period": (LATER, 0)}
 REGISTRATIONS = {"services/web": ("x", LEASE), f"services/{LEASE:x}.json": ("x", LEASE),
                  f"services/{OTHER:x}": ("x", LEASE)}
 SETTINGS = {"a": ("2", 0), "z": ("2", 0), "billing.period": ("30", 0), "list/0": ("x", 0),
@@ -62,10 +62,10 @@ ROWS = (
         "2 lock.*1 records"),
     Row("load", "kvctl dump $P --rev $OLD --format json | $K - --prefix $P --overwrite", ("a",),
         "2 lock.*1 records"),
-    Row("load", "echo job.period=0 | $K - --format properties --prefix $P --overwrite", (),
+    Row("load", "echo lock.period=0 | $K - --format properties --prefix $P --overwrite", (),
         "1 records"),
-    Row("load", "echo job.period=1700000120 | $K - --format properties --prefix $P --overwrite",
-        ("job.period",)),
+    Row("load", "echo lock.period=1700000120 | $K - --format properties --prefix $P --overwrite",
+        ("lock.period",)),
     Row("recover", "$K $P/ --rev $OLD", (), "1 skipped as lock"),
     Row("recover", "$K $P/ --rev $OLD --overwrite", ("a",), "2 skipped as lock.*1 skipped as rec"),
     Row("recover", "$K $P/ --rev $OLD --exact", PRUNED, "8 skipped: lock.*4 skipped: rec"),
@@ -75,13 +75,13 @@ ROWS = (
     Row("undo", "$K $NEW --prefix $P/ --dry-run", (), ": 11 keys.*" + SKIPPED % 9),
     Row("undo", "$K $NEW --prefix $P/lock/", (), "no key restored"),
     Row("cp", "$K $P/lock/ $P/copy/", (), "has a lease", CONDITION),
-    Row("cp", "$K $P/job.period $P/copy.period", (), "record of", CONDITION),
+    Row("cp", "$K $P/lock.period $P/copy.period", (), "record of", CONDITION),
     Row("cp", f"$K $P/a $P/{HOLDER} --overwrite", (), "cannot be replaced", CONDITION),
-    Row("cp", "$K $P/a $P/job.period --overwrite", (), "cannot be replaced", CONDITION),
+    Row("cp", "$K $P/a $P/lock.period --overwrite", (), "cannot be replaced", CONDITION),
     Row("cp", "$K $P/ $P-copy/ --skip-leased", (), "copied 8 keys, 11 skipped"),
-    Row("mv", "$K $P/ $P-moved/", (), "has a lease", CONDITION),
-    Row("mv", "$K $P/job.period $P/moved.period", (), "record of", CONDITION),
-    Row("mv", "$K $P/a $P/job.period --overwrite", (), "cannot be replaced", CONDITION),
+    Row("mv", "$K $P/election/ $P-moved/", (), "has a lease", CONDITION),
+    Row("mv", "$K $P/lock.period $P/moved.period", (), "record of", CONDITION),
+    Row("mv", "$K $P/a $P/lock.period --overwrite", (), "cannot be replaced", CONDITION),
     Row("mv", "$K $P/ $P-moved/ --skip-leased", (*SETTINGS,), "moved 8 keys, 11 skipped"),
     Row("release switch", "releases; $K $P v1"),
     Row("release rollback", "releases; $K $P"),
@@ -97,9 +97,9 @@ ROWS = (
     Row("import", f"releases; kvctl put $P/releases/v1/{HOLDER} x --lease {LEASE:x}; full 1; "
         "$K conf --prefix $P --keep 1", (), "deleted 1 old.*--keep skipped"),
     # These commands do what they are told.
-    Row("put", "$K $P/job.period " + EARLIER, ("job.period",)),
+    Row("put", "$K $P/lock.period " + EARLIER, ("lock.period",)),
     Row("del", "$K --prefix $P/lock/", (HOLDER, WAITER)),
-    Row("edit", "EDITOR='sed -i s/6/0/' $K $P/job.period", ("job.period",)),
+    Row("edit", "EDITOR='sed -i s/6/0/' $K $P/lock.period", ("lock.period",)),
     Row("txn", rf'printf "\ndel $P/{HOLDER}\n\n\n" | $K', (HOLDER,)),
     Row("lock", "$K $P/job --once-per 1h -- true", ("job.period",)),
     Row("lock release", "$K $P/election --token $OLD --reason test --yes", (LEADER,)),
@@ -184,7 +184,7 @@ class Case(cli_relay.Case):
 class Table(Case):
     def arrange(self):
         """Revision $NEW, which follows $OLD, takes locks, releases one and advances a period."""
-        self.env["OLD"] = self.store({"a": ("1", 0), "job.period": (EARLIER, 0),
+        self.env["OLD"] = self.store({"a": ("1", 0), "lock.period": (EARLIER, 0),
                                       LEADER: ("old", LEASE), RELEASED: ("", LEASE)})
         self.env["NEW"] = self.store({**LOCKS, **REGISTRATIONS, **SETTINGS}, RELEASED)
 
@@ -212,6 +212,73 @@ class Table(Case):
                            if not name.startswith(("releases/", "current"))}
                 self.assertEqual((code, changed), (row.code, set(row.changes)), output)
                 self.assertRegex(output, "(?s)" + row.says)
+
+
+class Periods(Case):
+    """Only the history tells a job's record from a setting with the same name and value."""
+
+    # Each lowers, replaces or deletes job.period. Revision $OLD precedes its last change.
+    COMMANDS = (
+        "kvctl import conf --prefix $P --prune",
+        "full; kvctl import conf --prefix $P --prune --release",
+        "kvctl import earlier --prefix $P",
+        "echo job.period=1 | kvctl load - --format properties --prefix $P --overwrite",
+        "echo job.period=daily | kvctl load - --format properties --prefix $P --prune "
+        "--leased-keys skip",
+        "kvctl recover $P/job.period --rev $OLD --overwrite",
+        "kvctl recover $P/job.period --rev $OLD --exact",
+        "kvctl undo $NEW --prefix $P/",
+    )
+    JOB = "kvctl lock $P/job --once-per 8760h -- true"
+    SETTING = "kvctl put $P/job.period " + LATER
+    WARNING = "job.period is treated as a setting, because "
+
+    def check(self, write, changed, warning="", commands=COMMANDS, then=lambda: None):
+        self.write("earlier/job.period", "1")
+        for number, command in enumerate(commands):
+            with self.subTest(command):
+                self.env["P"] = f"/app/{number}"
+                self.store(dict.fromkeys([*"bcde", "job/setting"], ("", 0)))
+                self.store({"job/" + HOLDER: ("", LEASE)})  # of another lock
+                self.env["OLD"] = self.store({"job.period": ("0", 0)})
+                self.must(write)
+                before = self.revisions()["job.period"]
+                self.env["NEW"] = str(before)
+                then()
+                output = self.must(command)
+                self.assertEqual(self.revisions().get("job.period") != before, changed, output)
+                self.assertEqual(output.count(self.WARNING + warning), bool(warning), output)
+
+    @needs_managed
+    def test_the_record_of_a_job_stays(self):
+        self.act_as("alice", "readwrite /app/ --prefix")
+        self.check(self.JOB, changed=False)
+
+    @needs_managed
+    def test_a_setting_changes(self):
+        self.act_as("alice", "readwrite /app/ --prefix")
+        self.check(self.SETTING, changed=True)
+
+    @needs_managed
+    def test_a_setting_changes_after_a_compaction(self):
+        def compact():
+            self.store({"b": ("later", 0)})
+            self.compact()
+
+        self.check(self.SETTING, changed=True, warning="the history", commands=self.COMMANDS[:5],
+                   then=compact)
+
+    @needs_managed
+    def test_a_user_who_may_read_only_the_setting_changes_it(self):
+        self.act_as("alice", "readwrite /app/job. --prefix")
+        revision = self.store({"job.period": (LATER, 0)})
+        output = self.must(f"kvctl undo {revision} --prefix /app/job.")
+        self.assertIn(self.WARNING + "this user", output)
+        self.assertEqual(self.revisions(), {})
+
+    def test_a_release_with_such_a_setting_is_deleted(self):
+        self.must(f"releases; kvctl put $P/releases/v1/added.period {LATER}")
+        self.assertIn("deleted v1", self.must("kvctl release delete $P v1"))
 
 
 class Corners(Case):

@@ -29,6 +29,7 @@ code() {{ "$@" && echo 0 >&3 || echo $? >&3; }}
 revision() {{ kvctl get $P/a -w json | jq .header.revision; }}
 job() {{ kvctl lock $P/$1 --once-per 8760h -- echo ran >&3; }}
 setting() {{ kvctl put $P/billing.period {EARLIER}; kvctl put $P/billing.period {LATER}; }}
+compact() {{ kvctl put $P/a 1; KVCTL_CONTEXTS_FILE=$ADMIN kvctl compaction $(revision); }}
 show() {{ kvctl get $P/billing.period --print-value-only >&3; }}
 load() {{ echo billing.period=$1 | kvctl load - --format properties --prefix $P $2; }}
 releases() {{
@@ -52,11 +53,16 @@ SCRIPTS = (
      "0 0", "4 121"),
     ("releases; job releases/v1/b; code kvctl release delete $P v1 --force; job releases/v1/b",
      "ran 0 ran", "ran 4"),
-    # A known exception to the first promise: this setting has the name and value of a job's record.
-    (f"setting; load {EARLIER} --overwrite; show", EARLIER, LATER),
-    ("setting; kvctl undo $(revision) --prefix $P/; show", EARLIER, LATER),
-    ("setting; kvctl import conf --prefix $P --prune; show", "", LATER),
-    # Other settings with such a name are not affected.
+    # A setting can have the name and value of a job's record.
+    (f"setting; load {EARLIER} --overwrite; show", EARLIER, EARLIER),
+    (f"setting; compact; load {EARLIER} --overwrite; show", EARLIER, EARLIER),
+    ("setting; load daily --prune; show", "daily", "daily"),
+    ("setting; kvctl undo $(revision) --prefix $P/; show", EARLIER, EARLIER),
+    ("setting; kvctl recover $P/ --rev $(($(revision) - 1)) --overwrite; show", EARLIER, EARLIER),
+    ("setting; kvctl import conf --prefix $P --prune; show", "", ""),
+    ("setting; compact; kvctl import conf --prefix $P --prune; show", "", ""),
+    (f"releases; kvctl put $P/releases/v1/b.period {LATER}; "
+     "code kvctl release delete $P v1 --force", "0", "0"),
     ("kvctl put $P/billing.period 30; load 7 --overwrite; show", "7", "7"),
     # New options and messages take nothing away.
     ("code kvctl lock $P/a echo --detach", "128", "128"),
