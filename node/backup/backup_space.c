@@ -79,7 +79,12 @@ static int64_t measure_spare(const struct backup_space *space)
 
 static int64_t spare(const struct backup_space *space)
 {
-    return measure_spare(space) + (space->now_ms < space->unseen_ms ? space->unseen : 0);
+    int64_t bytes = measure_spare(space);
+
+    for (size_t i = 0; i < BACKUP_UNSEEN_MAX; i++) {
+        bytes += space->now_ms < space->unseen[i].until_ms ? space->unseen[i].bytes : 0;
+    }
+    return bytes;
 }
 
 /* Returns false while a restore reads the backups, and until the file system shows the
@@ -120,7 +125,7 @@ void backup_space_publish(struct backup_space *space, bool reopened)
 static int64_t prune(struct backup_space *space, const struct backup_owned *owned,
                      int64_t missing, enum backup_claim scope)
 {
-    int64_t before = spare(space);
+    int64_t before = measure_spare(space);
     uint64_t count = 0;
     int64_t older = backup_prune_oldest(owned, missing, &count);
     int64_t archive = 0;
@@ -142,8 +147,12 @@ static int64_t prune(struct backup_space *space, const struct backup_owned *owne
                  LOG_INT("bytes", archive), LOG_TEXT("folder", space->folder));
     }
     if (older + archive > 0) {
-        space->unseen = i64_max(before + older + archive - measure_spare(space), 0);
-        space->unseen_ms = space->now_ms + UNSEEN_MS;
+        /* Space that another writer takes meanwhile looks unseen too, so each amount
+         * expires on its own. */
+        int64_t seen = i64_max(measure_spare(space) - before, 0);
+
+        space->unseen[space->n_unseen++ % BACKUP_UNSEEN_MAX] = (struct backup_unseen){
+            i64_max(older + archive - seen, 0), space->now_ms + UNSEEN_MS};
     }
     space->pruned += count;
     space->archive_cut |= archive > 0;

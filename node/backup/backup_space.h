@@ -14,15 +14,24 @@
 #include "base/err.h"
 #include "node/backup/backup_link.h"
 
+#define BACKUP_UNSEEN_MAX 16
+
+/* Space that was freed, but that the file system did not yet report as free. */
+struct backup_unseen {
+    int64_t bytes;
+    int64_t until_ms;
+};
+
 struct backup_space {
     const struct backup_setup *setup;
     const struct backup_reserve *reserve; /* the member's latest */
     const char *folder;
-    uint64_t pruned;   /* backups that were deleted */
-    bool archive_cut;  /* the end of the archive was deleted; the owner clears this */
-    int64_t now_ms;    /* monotonic; the owner updates it */
-    int64_t unseen;    /* private, as all below: freed, but not yet reported as free */
-    int64_t unseen_ms; /* until when that counts */
+    uint64_t pruned;  /* backups that were deleted */
+    bool archive_cut; /* the end of the archive was deleted; the owner clears this */
+    int64_t now_ms;   /* monotonic; the owner updates it */
+    size_t
+        n_unseen; /* private, as all below: deletions so far, of which a ring is kept */
+    struct backup_unseen unseen[BACKUP_UNSEEN_MAX];
     int64_t check_ms;  /* next check for an early backup */
     int64_t read_ms;   /* until when a restore counts as reading */
     int64_t short_ms;  /* since when a restore keeps the member short of space, or 0 */

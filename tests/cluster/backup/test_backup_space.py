@@ -10,7 +10,8 @@ import subprocess
 import unittest
 
 from tests.harness import archive, kvctl
-from tests.harness.cluster import Cluster, Member, eventually
+from tests.harness.cluster import Cluster, Member, environment, eventually
+from tests.harness.process import Running
 from tests.harness.volumes import main, may_mount
 
 STAGE = 2
@@ -122,6 +123,20 @@ class BackupSpace(unittest.TestCase):
         self.await_backups(1)
         self.await_recovery()
         self.assertEqual(self.count("disk-full"), 0)
+
+    def test_space_that_is_taken_during_a_deletion_does_not_count_as_free(self) -> None:
+        member = self.start("taken", 8, prune=True, interval="1s")
+        self.await_backups(4)
+        oldest = self.files(".db")[0]
+        process, = archive.children(member)
+        with Running(["strace", "-p", str(process), "-P", oldest, "-e",
+                      "inject=unlink,unlinkat:delay_exit=2s"], environment()) as tracer:
+            tracer.wait_error("attached", 60)
+            self.leave_free(112)
+            eventually("the oldest is deleted", lambda: not os.path.exists(oldest), 60)
+            self.leave_free(58)
+            tracer.wait_error("DELAYED", 60)
+        self.await_alert()
 
     def test_growing_data_takes_the_space_of_backups_and_can_be_rewritten(self) -> None:
         member = self.start("growth", 12, prune=True, interval="1s")
