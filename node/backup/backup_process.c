@@ -134,6 +134,7 @@ static void resume_archive(struct process *process, const struct backup_folder *
                                  .revision = process->order.mark.revision};
     struct err err;
 
+    process->report.news.is_read = true;
     process->report.news.newest = (struct backup_record){0};
     process->base_index = reach.index;
     process->found_index = backup_folder_end(folder).index;

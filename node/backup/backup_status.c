@@ -92,12 +92,15 @@ static void format_time(int64_t at_ms, int64_t now_ms, char out[40])
     }
 }
 
-static size_t describe(const struct backup_record *newest, int64_t now_ms, char *out)
+static size_t describe(const struct backup_summary *news, int64_t now_ms, char *out)
 {
+    const struct backup_record *newest = &news->newest;
     char moment[40];
 
     if (newest->taken_ms == 0) {
-        return (size_t)snprintf(out, BACKUP_STATUS_MAX, "no backup yet");
+        return (size_t)snprintf(out, BACKUP_STATUS_MAX, "%s",
+                                news->is_read ? "no backup yet"
+                                              : "directory not read yet");
     }
     format_time(newest->proven_ms, now_ms, moment);
     return (size_t)snprintf(
@@ -116,7 +119,7 @@ void backup_status_text(const struct backup_summary *news, int64_t now_ms,
         snprintf(out, BACKUP_STATUS_MAX, "off: no --backup-dir");
         return;
     }
-    len = describe(&news->newest, now_ms, out);
+    len = describe(news, now_ms, out);
     if (news->late) {
         len += (size_t)snprintf(out + len, BACKUP_STATUS_MAX - len, "; overdue");
     }

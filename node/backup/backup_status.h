@@ -38,6 +38,7 @@ int backup_record_load(struct backup_record *out, struct disk *disk, const char 
 
 struct backup_summary {
     bool on;                     /* there is a --backup-dir */
+    bool is_read;                /* the directory was opened, so `newest` is valid */
     bool late;                   /* the newest verified backup is too old */
     struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */

@@ -54,6 +54,16 @@ class Archive(unittest.TestCase):
                     other.restore(source, *goal)
                     self.assertEqual(list(other.wait_equal().kvs), list(history.kvs))
 
+    def test_a_restarted_member_does_not_claim_to_lack_a_backup(self):
+        with Cluster("archive-restart") as cluster:
+            schedule(cluster)
+            start_with_backups(cluster)
+            for member in cluster.members:
+                member.kill()
+            member = cluster.members[0]
+            cluster.start(member)  # without a quorum
+            self.assertNotIn("no backup yet", eventually("it answers", lambda: shown(member)))
+
     def test_members_restored_from_different_archives_form_one_cluster(self):
         """With the manual setup, because kvd init --from restores only one member."""
         with Cluster("archive-each") as cluster, Cluster("archive-each-restored") as other:

@@ -54,7 +54,7 @@ class Backup(manual.PageTest):
             self.wait_archived("first", prompt=prompt)
         self.follow("backup.md", "Automatic backups")
         eventually("the members report their backups",
-                   lambda: "no backup yet" not in self.must("admin", "kvctl doctor"), SECONDS, 0.3)
+                   lambda: " yet" not in self.must("admin", "kvctl doctor"), SECONDS, 0.3)
         self.follow("backup.md", "Verify and monitor backups")
         self.follow("backup.md", "Manual backups (snapshots)")
         self.must("admin", "zcat kvd.db.gz >unpacked.db")

@@ -49,7 +49,8 @@ Test(backup_status, is_formatted_as_one_line)
     snprintf(news.trouble, sizeof(news.trouble), "the disk is full");
     says(&news, "completed 02:14 +0000 on 2026-12-21, 3.1 s, verified at revision 88120; "
                 "overdue; since then: the disk is full");
-    says(&(struct backup_summary){.on = true}, "no backup yet");
+    says(&(struct backup_summary){.on = true, .is_read = true}, "no backup yet");
+    says(&(struct backup_summary){.on = true}, "directory not read yet");
     says(&(struct backup_summary){0}, "off: no --backup-dir");
 }
 
