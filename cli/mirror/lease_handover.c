@@ -39,7 +39,9 @@ static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *er
         rc = mirror_tick(m, err);
         if (clock_ms() - m->leases.scanned_ms > SOURCE_GONE_MS) {
             report_print(&m->report,
-                         "The source is no longer reachable: the migration is complete.");
+                         "The source has been unreachable for a minute, so the mirror "
+                         "stops renewing its leases. If clients still use the source, "
+                         "start the mirror again.");
             return 0;
         }
         if (rc == 0) {
