@@ -528,6 +528,7 @@ def documentation(effort):
     """In soak also the quick start, from a clone, and what takes longer."""
     return [script("docs", "tests/docs/test_docs.py", 120 if effort == "check" else 1800,
                    variables={"SLOW": "1"} if effort == "soak" else {}),
+            script("docs/demo", "tests/docs/test_demo.py", 600),
             script("docs/site", "tests/docs/test_site.py", 600,
                    variables={"LONG": "1"} if effort == "soak" else {})]
 
