@@ -12,7 +12,7 @@ from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of
 from tests.compat.versions import released_server
 from tests.harness import report
 from tests.harness.cluster import SERVER, eventually
-from tests.harness.cutover import CHOSEN, SECONDS, CutoverCase, Gate, Step
+from tests.harness.cutover import CHOSEN, LEASE, SECONDS, CutoverCase, Gate, Step
 from tests.harness.managed import run
 from tests.harness.process import Running
 
@@ -156,6 +156,22 @@ class Mirror(CutoverCase):
         gate.release()
         self.assertEqual(command.wait(SECONDS), 0 if self.server == OLD else 4, command.errors)
         eventually("the lock expires", lambda: b"/lock99/63" not in self.target.keys(), SECONDS)
+        self.assertIn(b"/lock99/63", self.source.keys())
+
+    def test_a_lock_expires_while_the_mirror_is_down(self):
+        """0.7.0 reports that no lease is left at the source, which still has the lock."""
+        program = kvctl_of(self.server)
+        self.source.add_client(99, ttl=10)
+        self.keep_alive(99)
+        self.start_mirror(program=program)
+        command = self.start("cutover", program=program)
+        self.assertEqual(command.wait(SECONDS), 0, command.errors)
+        self.lose_mirror()
+        eventually("the lock expires", lambda: b"/lock99/63" not in self.target.keys(), SECONDS)
+        for lease in {lease for lease, _, _ in self.source.keys().values()} - {0, 99}:
+            self.source.call(LEASE + "LeaseRevoke", ID=lease)
+        self.start(program=program).wait_error(
+            "No lease is left" if self.server == OLD else "can have two holders", SECONDS)
         self.assertIn(b"/lock99/63", self.source.keys())
 
 
