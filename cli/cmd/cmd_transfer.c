@@ -246,8 +246,8 @@ static enum exit_code run_mv(struct session *session, const void *values,
     "Two names with final slashes are directories, and two without are keys.\n\n"        \
     "All keys are checked first. Nothing is written, and the exit code is 4,\n"          \
     "if the source is empty, a target has another value, a source or target\n"           \
-    "has a lease or is the record of a --once-per job, or a release would be\n"          \
-    "damaged. --dry-run does not check write permission.\n\n"
+    "has a lease or may be the record of a --once-per job, or a release would\n"         \
+    "be damaged. --dry-run does not check write permission.\n\n"
 
 const struct command command_cp = {
     .name = "cp",

@@ -128,8 +128,8 @@ static void print_text(FILE *out, const struct undo *undo, bool dry_run)
         fprintf(out, "would undo revision %" PRId64 "%s%s: %zu key%s\n", undo->revision,
                 of, by, undo->done, undo->done == 1 ? "" : "s");
     } else if (undo->done > 0) {
-        fprintf(out, "undid revision %" PRId64 "%s%s: %zu key%s restored",
-                undo->revision, of, by, restored, restored == 1 ? "" : "s");
+        fprintf(out, "undid revision %" PRId64 "%s%s: %zu key%s restored", undo->revision,
+                of, by, restored, restored == 1 ? "" : "s");
         if (undo->deleted > 0) {
             fprintf(out, ", %zu deleted", undo->deleted);
         }
@@ -215,8 +215,9 @@ const struct command command_undo = {
                "lease no longer exists. Keys that do not fit in one transaction are\n"
                "restored in several; after an interruption, repeat the command to\n"
                "resume.\n\n"
-               "Entries of locks and elections are skipped, and the record of a\n"
-               "--once-per job is never set back.\n\n"
+               "Entries of locks and elections are skipped. The record of a\n"
+               "--once-per job is not set back if the history shows that a job\n"
+               "wrote it.\n\n"
                "Examples:\n"
                "  kvctl undo 8213 --dry-run\n"
                "  kvctl undo 8213 --prefix /app/\n",

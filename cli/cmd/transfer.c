@@ -109,7 +109,7 @@ int transfer_check_source(const struct transfer *transfer, const Mvccpb__KeyValu
     return transfer_fail(err, ERR_UNSAFE, api_slice(kv->key),
                          kv->lease != 0 ? "has a lease, as locks and registrations do; "
                                           "--skip-leased leaves such keys in place"
-                                        : "is the record of a --once-per job; "
+                                        : "may be the record of a --once-per job; "
                                           "--skip-leased leaves such keys in place");
 }
 
@@ -121,8 +121,8 @@ int transfer_check_target(struct slice key, enum recover_outcome outcome, struct
     }
     if (outcome == RECOVER_LOCK) {
         return transfer_fail(err, ERR_UNSAFE, key,
-                             "has a lease or is the record of a --once-per job, so it "
-                             "cannot be replaced; choose another target");
+                             "has a lease or may be the record of a --once-per job, so "
+                             "it cannot be replaced; choose another target");
     }
     return 0;
 }

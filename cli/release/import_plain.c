@@ -191,9 +191,10 @@ static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *er
     int rc;
 
     if (!m->import->options->prune) {
-        struct key_state now = key_state_of_message(kv);
+        enum lock_state state =
+            lock_state_check(key, key_state_of_message(kv), KEY_ABSENT);
 
-        m->result->stale += lock_state_check(key, now, KEY_ABSENT) == LOCK_STATE_NONE;
+        m->result->stale += state == LOCK_STATE_NONE || state == LOCK_STATE_PERIOD;
         return 0;
     }
     rc = check_lock(m, key, kv, KEY_ABSENT, &skips, err);

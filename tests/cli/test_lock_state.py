@@ -49,7 +49,7 @@ class Row(NamedTuple):
 
 ROWS = (
     # These commands choose their keys.
-    Row("import", "$K conf --prefix $P", ("a",), "10 keys under"),
+    Row("import", "$K conf --prefix $P", ("a",), "12 keys under"),
     Row("import", "$K conf --prefix $P --prune", ORDINARY, SKIPPED % 8),
     Row("import", "$K conf --prefix $P --prune --dry-run", (), "10 deleted.*" + SKIPPED % 8),
     Row("import", "$K conf --prefix $P --prune --release -w json", ORDINARY, SKIPPED % 8),
