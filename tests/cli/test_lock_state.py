@@ -79,6 +79,7 @@ ROWS = (
     Row("cp", f"$K $P/a $P/{HOLDER} --overwrite", (), "cannot be replaced", CONDITION),
     Row("cp", "$K $P/a $P/lock.period --overwrite", (), "cannot be replaced", CONDITION),
     Row("cp", "$K $P/ $P-copy/ --skip-leased", (), "copied 8 keys, 11 skipped"),
+    Row("mv", "$K $P/ $P-moved/", (), "election.period may be the record of", CONDITION),
     Row("mv", "$K $P/election/ $P-moved/", (), "has a lease", CONDITION),
     Row("mv", "$K $P/lock.period $P/moved.period", (), "record of", CONDITION),
     Row("mv", "$K $P/a $P/lock.period --overwrite", (), "cannot be replaced", CONDITION),
