@@ -72,6 +72,14 @@ class Handover(CutoverCase):
         self.mirror = self.start()
         self.assert_waits_for(job)
 
+    def test_an_unreachable_source_does_not_complete_the_migration(self):
+        self.source.add_client(CHOSEN, ttl=600)
+        self.hand_over()
+        self.source.member.kill()
+        self.assertEqual(self.mirror.wait(60 + SECONDS), 0, self.mirror.errors)
+        self.assertIn(b"If clients still use the source, start the mirror again", self.mirror.err)
+        self.assertNotIn(b"migration is complete", self.mirror.err)
+
     def test_a_lease_that_its_moved_client_revoked_is_not_awaited(self):
         self.source.add_client(CHOSEN, ttl=30)
         self.hand_over()
