@@ -282,6 +282,43 @@ class Periods(Case):
         self.assertIn("deleted v1", self.must("kvctl release delete $P v1"))
 
 
+@needs_managed
+class PeriodsAfterFaults(Case):
+    size = 3
+    JOB = "kvctl lock $P/job --once-per 8760h -- echo JOB-RAN"
+
+    def setUp(self):
+        super().setUp()
+        self.act_as("alice", "readwrite /app/ --prefix")
+        self.assertIn("JOB-RAN", self.must(self.JOB))
+        self.store({"billing.period": (LATER, 0)})
+
+    def prune(self, *remaining):
+        output = self.must("kvctl import conf --prefix $P --prune")
+        self.assertEqual(self.kvctl("get", "--prefix", "/app/", "--keys-only").split(),
+                         ["/app/a", *remaining], output)
+        return output
+
+    def assert_record_is_protected(self):
+        self.assertRegex(self.prune("/app/job.period"), SKIPPED % 1)
+        self.assertNotIn("JOB-RAN", self.must(self.JOB))
+
+    def test_a_record_stays_while_the_leader_is_paused(self):
+        leader = self.cluster.leader()
+        leader.pause()
+        self.addCleanup(leader.resume)
+        self.assert_record_is_protected()
+
+    def test_a_restored_record_is_a_setting_until_the_job_writes_it(self):
+        """A restore compacts the history."""
+        self.cluster.kvctl("snapshot", "save", self.path("backup.db"))
+        self.cluster.restore(self.path("backup.db"))
+        self.assertNotIn("JOB-RAN", self.must(self.JOB))
+        self.assertIn(Periods.WARNING + "the history", self.prune())
+        self.assertIn("JOB-RAN", self.must(self.JOB))
+        self.assert_record_is_protected()
+
+
 class Corners(Case):
     def run_with_lock_at(self, request, lock, command, under=""):
         """Takes the lock before that request. Returns whether the command sent so many."""
