@@ -16,7 +16,7 @@ const {withRollouts} = await from("rollouts");
 const {formatJson} = await from("syntax");
 const {scopeOf} = await from("users");
 const {valueOf} = await from("values");
-const {historyLimit} = await from("versions");
+const {historyLimit, keyVersions} = await from("versions");
 
 let seed = Number(process.env.SEED) || 1;
 const below = (n) => (seed = (seed * 48271) % 2147483647) % n;
@@ -129,6 +129,15 @@ export const configTests = {
         assert.match(historyLimit(undefined, "7"), /before revision 7/);
         assert.match(historyLimit(change("/a", {version: "3"})), /Earlier versions/);
         assert.equal(historyLimit(change("/a", {version: "1"})), false);
+    },
+
+    async "a key can be refreshed before it has loaded"() {
+        const view = keyVersions({writable: []}, "/a");
+        serve(() => 503);
+        const pending = assert.rejects(view.read(), {status: 503});
+        await assert.doesNotReject(view.again());
+        await pending;
+        await assert.doesNotReject(view.again());
     },
 
     async "permissions are named, and editing needs both kinds"() {
