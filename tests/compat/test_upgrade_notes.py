@@ -1,6 +1,7 @@
 #!/usr/bin/env tests/tools/python
 """The smallest scripts that notice each upgrade note of 0.8.0, with the results of 0.7.0 and of
-this version. Equal results belong to harmless scripts that must keep working.
+this version. Equal results belong to harmless scripts that must keep working. The note on
+installations needs systemd, so its script is in tests/deb/archives.
 
 RELEASED is the tree of 0.7.0.
 """
