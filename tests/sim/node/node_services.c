@@ -4,12 +4,14 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "tests/sim/node/auth_admin.h"
 #include "tests/sim/node/auth_client.h"
 #include "tests/sim/node/auth_watcher.h"
 #include "tests/sim/node/bulk_writer.h"
 #include "tests/sim/node/chronicler.h"
 #include "tests/sim/node/lease_client.h"
+#include "tests/sim/node/live_holders.h"
 #include "tests/sim/node/lock_client.h"
 #include "tests/sim/node/lock_hand.h"
 #include "tests/sim/node/lock_observer.h"
@@ -246,6 +248,22 @@ static void start_producers(struct services *services)
     }
 }
 
+/* Faults overlap here, so a commit must leave half of the rule's time to spare. */
+static void start_live_holders(struct services *services)
+{
+    uint64_t ttl_ms =
+        10 * u64_max(services->cluster->members[0].config.election_ms, 1000);
+    struct live_holders_options options = {
+        .cluster = services->cluster,
+        .n_sessions = services->cluster->n_members,
+        .ttl_ms = ttl_ms,
+        .commit_ms = ttl_ms / 5,
+    };
+    struct services_actor *actor = add_actor(services, &options.place);
+
+    run_actor(actor, &live_holders_actor, live_holders_open(&options));
+}
+
 void services_open(struct services *services)
 {
     chronicle_init(&services->chronicle);
@@ -261,6 +279,8 @@ void services_open(struct services *services)
         struct services_actor *actor = add_actor(services, &place);
 
         run_actor(actor, &steady_holder_actor, steady_holder_open(&place));
+    } else if (services->has_live_holders) {
+        start_live_holders(services);
     }
     if (services->has_producers) {
         start_producers(services);
@@ -396,7 +416,8 @@ void services_freeze(struct services *services, uint64_t until)
     if (services->n_actors > 0) {
         size_t i = sim_rng_between(&services->rng, 0, services->n_actors - 1);
 
-        if (services->actors[i].kind != &steady_holder_actor) {
+        if (services->actors[i].kind != &steady_holder_actor &&
+            services->actors[i].kind != &live_holders_actor) {
             sim_host_freeze(services->actors[i].host, until);
         }
     }

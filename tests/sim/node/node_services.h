@@ -40,6 +40,7 @@ struct services {
     bool has_quotas;        /* see bulk_writer.h */
     bool has_users;         /* members ask who calls, most of the time */
     bool has_producers;     /* see producer.h */
+    bool has_live_holders;  /* see live_holders.h; not with users or the steady holder */
     bool has_steady_holder; /* see steady_holder.h; not together with users */
     struct chronicle chronicle;
     struct lock_log locks;

@@ -178,6 +178,7 @@ static void start_services(struct run *run)
                                       .has_quotas = run->options->quotas,
                                       .has_users = has_users(run->options),
                                       .has_producers = run->options->producers,
+                                      .has_live_holders = run->options->mix == MIX_ANY,
                                       .has_steady_holder = run->swarm.steady_holder};
     services_open(&run->services);
 }

@@ -6,13 +6,11 @@
  * invariants of node_observer.h and linearizability are checked as well. */
 #include "tests/sim/node/slow_disks.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/node_parts.h"
@@ -20,6 +18,7 @@
 #include "tests/sim/node/node_client.h"
 #include "tests/sim/node/node_cluster.h"
 #include "tests/sim/node/node_observer.h"
+#include "tests/sim/node/scenario_campaign.h"
 
 #define CLIENTS_MAX       6
 #define FIRST_CLIENT_HOST 20
@@ -318,60 +317,18 @@ static void run_seed(const struct scenario *scenario, uint64_t seed,
 
 /* ---- the command ---- */
 
-struct campaign {
-    uint64_t first_seed;
-    uint64_t n_seeds;
-    const char *scenario; /* NULL: all */
-    bool verbose;
-};
-
-static bool selects(const struct campaign *campaign, const struct scenario *scenario)
+static bool parse(struct scenario_campaign *campaign, int argc, char **argv)
 {
-    return campaign->scenario == NULL || strcmp(campaign->scenario, scenario->name) == 0;
-}
-
-static bool parse(struct campaign *campaign, int argc, char **argv)
-{
-    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
-                                            {"from", required_argument, NULL, 'f'},
-                                            {"scenario", required_argument, NULL, 's'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {NULL, 0, NULL, 0}};
+    bool is_valid = scenario_campaign_parse(campaign, argc, argv);
     bool selects_any = false;
-    int option;
 
-    *campaign = (struct campaign){.first_seed = 1, .n_seeds = 1};
-    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-        if (option == 'n') {
-            campaign->n_seeds = strtoull(optarg, NULL, 10);
-        } else if (option == 'f') {
-            campaign->first_seed = strtoull(optarg, NULL, 10);
-        } else if (option == 's') {
-            campaign->scenario = optarg;
-        } else if (option == 'v') {
-            campaign->verbose = true;
-        } else {
-            return false;
-        }
-    }
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++) {
-        selects_any |= selects(campaign, &scenarios[i]);
+        selects_any |= scenario_campaign_selects(campaign, scenarios[i].name);
     }
-    return optind == argc && campaign->n_seeds > 0 && selects_any;
+    return is_valid && selects_any && campaign->plant == NULL;
 }
 
-static void on_log_line(void *owner, const char *line)
-{
-    const struct campaign *campaign = owner;
-    char moment[SIM_MOMENT_MAX];
-
-    if (campaign->verbose) {
-        sim_world_say_moment(moment);
-        printf("%s%s\n", moment, line);
-    }
-}
-
-static uint64_t run_scenario(const struct campaign *campaign,
+static uint64_t run_scenario(const struct scenario_campaign *campaign,
                              const struct scenario *scenario)
 {
     struct totals totals = {0};
@@ -391,7 +348,7 @@ static uint64_t run_scenario(const struct campaign *campaign,
 
 int slow_disks_main(int argc, char **argv)
 {
-    static struct campaign campaign;
+    static struct scenario_campaign campaign;
     uint64_t failures = 0;
 
     if (!parse(&campaign, argc, argv)) {
@@ -399,10 +356,8 @@ int slow_disks_main(int argc, char **argv)
               stderr);
         return 2;
     }
-    log_setup(campaign.verbose ? LOG_DEBUG : LOG_ERROR, LOG_CONSOLE);
-    log_redirect(on_log_line, &campaign);
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++) {
-        if (selects(&campaign, &scenarios[i])) {
+        if (scenario_campaign_selects(&campaign, scenarios[i].name)) {
             failures += run_scenario(&campaign, &scenarios[i]);
         }
     }

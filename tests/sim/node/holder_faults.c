@@ -1,0 +1,239 @@
+#include "tests/sim/node/holder_faults.h"
+
+#include "node/node_parts.h"
+#include "tests/sim/world/sim_net.h"
+
+static uint64_t now(const struct holder_scene *scene)
+{
+    return sim_world_now(scene->cluster.world);
+}
+
+void holder_scene_run(struct holder_scene *scene, uint64_t ns)
+{
+    uint64_t end = now(scene) + ns;
+
+    while (sim_world_step(scene->cluster.world, end)) {
+    }
+}
+
+static uint64_t draw(struct holder_scene *scene, uint64_t low_ms, uint64_t high_ms)
+{
+    return sim_rng_between(&scene->rng, low_ms, high_ms) * SIM_MS;
+}
+
+static void do_nothing(struct holder_scene *scene)
+{
+}
+
+/* ---- the network ---- */
+
+static void isolate(struct holder_scene *scene, uint32_t member)
+{
+    for (uint32_t other = 1; other <= scene->cluster.n_members; other++) {
+        sim_net_cut(scene->net, other, member, true);
+        sim_net_cut(scene->net, member, other, true);
+    }
+}
+
+static void forget_to_leader(struct holder_scene *scene)
+{
+    sim_net_forget(scene->net, scene->follower->number, scene->leader->number);
+}
+
+static void forget_from_leader(struct holder_scene *scene)
+{
+    sim_net_forget(scene->net, scene->leader->number, scene->follower->number);
+}
+
+static void forget_distant(struct holder_scene *scene)
+{
+    uint32_t leader = scene->leader->number;
+
+    sim_net_set_link_delay(scene->net, scene->follower->number, leader, 150 * SIM_MS);
+    sim_net_set_link_delay(scene->net, leader, scene->follower->number, 150 * SIM_MS);
+    forget_to_leader(scene);
+}
+
+/* Unless each connection is replaced, the cluster ends up without a quorum. */
+static void forget_in_turn(struct holder_scene *scene)
+{
+    for (uint32_t a = 1; a <= scene->cluster.n_members; a++) {
+        for (uint32_t b = a + 1; b <= scene->cluster.n_members; b++) {
+            sim_net_forget(scene->net, a, b);
+        }
+        holder_scene_run(scene, 10 * SIM_S);
+    }
+}
+
+static void mute_follower(struct holder_scene *scene)
+{
+    sim_net_cut(scene->net, scene->follower->number, scene->leader->number, true);
+}
+
+static void reset_with_frames(struct holder_scene *scene)
+{
+    mute_follower(scene);
+    holder_scene_run(scene, draw(scene, 100, 2500));
+    sim_net_reset(scene->net, scene->follower->number, scene->leader->number);
+    sim_net_heal(scene->net);
+}
+
+static void isolate_follower(struct holder_scene *scene)
+{
+    isolate(scene, scene->follower->number);
+}
+
+static void isolate_leader(struct holder_scene *scene)
+{
+    isolate(scene, scene->leader->number);
+}
+
+static void lose_packets(struct holder_scene *scene)
+{
+    for (uint32_t other = 1; other <= scene->cluster.n_members; other++) {
+        sim_net_set_loss(scene->net, scene->leader->number, other, 300000);
+    }
+}
+
+/* The leader's inbound links carry an election, but stall whenever it leads. */
+static void stall_while_leading(struct holder_scene *scene)
+{
+    for (uint64_t end = now(scene) + 20 * SIM_S; now(scene) < end;) {
+        bool leads = scene->leader->node->status.role == RAFTLOG_LEADER;
+
+        for (uint32_t other = 1; other <= scene->cluster.n_members; other++) {
+            sim_net_cut(scene->net, other, scene->leader->number, leads);
+        }
+        (void)sim_world_step(scene->cluster.world, end);
+    }
+}
+
+static void black_out(struct holder_scene *scene)
+{
+    for (uint32_t member = 1; member <= scene->cluster.n_members; member++) {
+        isolate(scene, member);
+    }
+    holder_scene_run(scene, draw(scene, 1500, 4500));
+    sim_net_heal(scene->net);
+}
+
+/* ---- processes ---- */
+
+static void kill_leader(struct holder_scene *scene)
+{
+    node_member_kill(scene->leader, false, false);
+}
+
+static void pause_leader(struct holder_scene *scene)
+{
+    sim_host_freeze(scene->leader->host, now(scene) + 4 * SIM_S);
+}
+
+static void hang_leader(struct holder_scene *scene)
+{
+    sim_host_freeze(scene->leader->host, now(scene) + 3600 * SIM_S);
+}
+
+/* The member gets about one event-loop iteration between two pauses. */
+static void starve(struct holder_scene *scene, struct node_member *member,
+                   uint64_t low_ms)
+{
+    for (int i = 0; i < 15; i++) {
+        uint64_t turned_ms = member->node->turned_ms;
+
+        sim_host_freeze(member->host, now(scene) + draw(scene, low_ms, 1800));
+        while (member->node->turned_ms == turned_ms) {
+            holder_scene_run(scene, sim_host_frozen(member->host)
+                                        ? sim_host_thaw(member->host) - now(scene)
+                                        : SIM_US);
+        }
+    }
+}
+
+static void starve_leader(struct holder_scene *scene)
+{
+    starve(scene, scene->leader, 400);
+}
+
+static void starve_follower(struct holder_scene *scene)
+{
+    starve(scene, scene->follower, 1550);
+}
+
+/* The leader steps down, and with three members nobody else can win an election. */
+static void isolate_one_and_pause_others(struct holder_scene *scene)
+{
+    isolate_follower(scene);
+    for (uint32_t i = 0; i < scene->cluster.n_members; i++) {
+        struct node_member *member = &scene->cluster.members[i];
+
+        if (member != scene->leader && member != scene->follower) {
+            sim_host_freeze(member->host, now(scene) + 2400 * SIM_MS);
+        }
+    }
+}
+
+/* ---- disks ---- */
+
+static void slow_disks(struct holder_scene *scene)
+{
+    for (uint32_t i = 0; i < scene->cluster.n_members; i++) {
+        sim_host_set_latency(scene->cluster.members[i].host, SIM_S, 1800 * SIM_MS);
+    }
+}
+
+/* Entries follow each other more closely than heartbeats would. */
+static void slow_busy_disks(struct holder_scene *scene)
+{
+    slow_disks(scene);
+    for (int i = 0; i < 300; i++) {
+        (void)raftlog_propose(scene->leader->node->log, (struct slice){0},
+                              &(uint64_t){0});
+        sim_host_wake(scene->leader->host);
+        holder_scene_run(scene, 50 * SIM_MS);
+    }
+}
+
+static void reset_with_slow_disks(struct holder_scene *scene)
+{
+    slow_disks(scene);
+    holder_scene_run(scene, 8 * SIM_S);
+    sim_net_reset(scene->net, scene->follower->number, scene->leader->number);
+}
+
+static void hang_follower_disk(struct holder_scene *scene)
+{
+    sim_host_set_latency(scene->follower->host, 20 * SIM_S, 20 * SIM_S);
+}
+
+static void hang_leader_disk(struct holder_scene *scene)
+{
+    sim_host_set_latency(scene->leader->host, 20 * SIM_S, 20 * SIM_S);
+}
+
+const struct holder_scenario holder_scenarios[] = {
+    {"none", do_nothing},
+    {"forget-to-leader", forget_to_leader},
+    {"forget-from-leader", forget_from_leader},
+    {"forget-distant", forget_distant},
+    {"forget-in-turn", forget_in_turn, ALLOWS_PAUSE},
+    {"reset", reset_with_frames},
+    {"mute-follower", mute_follower},
+    {"isolated-follower", isolate_follower},
+    {"isolated-leader", isolate_leader, ALLOWS_PAUSE},
+    {"stalling-leader", stall_while_leading, ALLOWS_PAUSE},
+    {"packet-loss", lose_packets, ALLOWS_PAUSE | ALLOWS_OUTAGE},
+    {"blackout", black_out, ALLOWS_PAUSE | ALLOWS_OUTAGE},
+    {"killed-leader", kill_leader},
+    {"paused-leader", pause_leader, ALLOWS_PAUSE},
+    {"hung-leader", hang_leader, ALLOWS_PAUSE | ALLOWS_SILENCE},
+    {"starved-leader", starve_leader, ALLOWS_PAUSE | ALLOWS_OUTAGE},
+    {"starved-follower", starve_follower},
+    {"two-followers", isolate_one_and_pause_others, ALLOWS_PAUSE | ALLOWS_OUTAGE},
+    {"slow-disks", slow_disks, ALLOWS_PAUSE},
+    {"slow-disks-busy", slow_busy_disks, ALLOWS_PAUSE},
+    {"slow-disks-reset", reset_with_slow_disks, ALLOWS_PAUSE},
+    {"hung-follower-disk", hang_follower_disk},
+    {"hung-leader-disk", hang_leader_disk, ALLOWS_PAUSE},
+    {NULL},
+};

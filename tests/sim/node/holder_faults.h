@@ -1,0 +1,32 @@
+/* The scenarios of `sim holders`: one fault each. */
+#ifndef KVD_SIM_NODE_HOLDER_FAULTS_H
+#define KVD_SIM_NODE_HOLDER_FAULTS_H
+
+#include "tests/sim/node/node_cluster.h"
+
+struct holder_scene {
+    struct node_cluster cluster;
+    struct sim_net *net;
+    struct sim_rng rng;
+    struct node_member *leader; /* when the fault begins */
+    struct node_member *follower;
+};
+
+enum holder_allowance {
+    ALLOWS_PAUSE = 1 << 0,   /* of lease time, so abandoned leases may expire late */
+    ALLOWS_OUTAGE = 1 << 1,  /* the fault can keep a quorum from committing in time */
+    ALLOWS_SILENCE = 1 << 2, /* a member stops without closing its connections */
+};
+
+struct holder_scenario {
+    const char *name;
+    void (*strike)(struct holder_scene *scene); /* may let time pass */
+    unsigned allows;                            /* enum holder_allowance */
+};
+
+/* Ends with a row without a name. */
+extern const struct holder_scenario holder_scenarios[];
+
+void holder_scene_run(struct holder_scene *scene, uint64_t ns);
+
+#endif

@@ -1,0 +1,169 @@
+#include "tests/sim/node/live_holders.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "node/node_parts.h"
+#include "tests/sim/node/commit_probe.h"
+#include "tests/sim/node/etcd_session.h"
+
+#define SILENT_MS 2500 /* without any CPU time, a member does not count as running */
+
+struct member_record {
+    uint64_t turned_ms; /* by the member's own clock */
+    uint64_t ran_ms;    /* when that last changed */
+    uint64_t silent_ms; /* when the member last counted as not running */
+};
+
+struct live_holders {
+    struct live_holders_options options;
+    struct commit_probe *probe;
+    struct etcd_session *sessions;
+    struct member_record members[CLUSTER_MEMBERS_MAX];
+    struct live_holders_counts counts;
+    bool stopped;
+    char complaint[200];
+};
+
+static void observe_members(struct live_holders *holders, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < holders->options.place.n_addresses; i++) {
+        const struct node *node = holders->options.cluster->members[i].node;
+        struct member_record *record = &holders->members[i];
+
+        if (node != NULL && node->turned_ms != record->turned_ms) {
+            record->turned_ms = node->turned_ms;
+            record->ran_ms = now_ms;
+        } else if (now_ms >= record->ran_ms + SILENT_MS) {
+            record->silent_ms = now_ms;
+        }
+    }
+}
+
+static bool used_silent_member(const struct live_holders *holders,
+                               const struct etcd_session *session)
+{
+    for (uint32_t i = 0; i < holders->options.place.n_addresses; i++) {
+        if ((session->visited >> i & 1) != 0 &&
+            holders->members[i].silent_ms >= session->renewed_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void judge_loss(struct live_holders *holders, const struct etcd_session *session)
+{
+    uint64_t worst_ms = commit_probe_worst_ms(holders->probe, session->renewed_ms);
+
+    if (worst_ms > holders->options.commit_ms) {
+        holders->counts.slow_quorum++;
+    } else if (used_silent_member(holders, session)) {
+        holders->counts.silent_member++;
+    } else if (holders->complaint[0] == '\0') {
+        snprintf(holders->complaint, sizeof(holders->complaint),
+                 "a holder on member %" PRIu32 " lost lease %" PRIx64
+                 ", last renewed at %" PRIu64
+                 " ms, although a quorum committed within %" PRIu64 " ms",
+                 session->member + 1, (uint64_t)session->id, session->renewed_ms,
+                 worst_ms);
+    }
+}
+
+static void open_session(struct live_holders *holders, uint32_t i)
+{
+    struct sim_place *place = &holders->options.place;
+    uint64_t ttl_ms = holders->options.ttl_ms;
+
+    etcd_session_open(&holders->sessions[i], place, i % place->n_addresses, ttl_ms);
+    holders->sessions[i].due_ms =
+        env_mono_ms(place->env) + sim_rng_between(&place->rng, 1, ttl_ms / 3);
+}
+
+static void turn(void *owner)
+{
+    struct live_holders *holders = owner;
+
+    if (holders->stopped) {
+        return;
+    }
+    observe_members(holders, env_mono_ms(holders->options.place.env));
+    commit_probe_step(holders->probe);
+    for (uint32_t i = 0; i < holders->options.n_sessions; i++) {
+        if (etcd_session_is_lost(&holders->sessions[i])) {
+            judge_loss(holders, &holders->sessions[i]);
+            etcd_session_close(&holders->sessions[i]);
+            open_session(holders, i);
+        }
+        etcd_session_step(&holders->sessions[i]);
+    }
+}
+
+static uint64_t deadline_ms(void *owner)
+{
+    const struct live_holders *holders = owner;
+    uint64_t due_ms = commit_probe_due_ms(holders->probe);
+
+    for (uint32_t i = 0; i < holders->options.n_sessions; i++) {
+        due_ms = u64_min(due_ms, holders->sessions[i].due_ms);
+    }
+    return holders->stopped ? UINT64_MAX : due_ms;
+}
+
+static void stop(void *owner)
+{
+    ((struct live_holders *)owner)->stopped = true;
+}
+
+static bool idle(const void *owner)
+{
+    return ((const struct live_holders *)owner)->stopped;
+}
+
+static const char *complaint(const void *owner)
+{
+    const struct live_holders *holders = owner;
+
+    return holders->complaint[0] != '\0' ? holders->complaint : NULL;
+}
+
+static void close_holders(void *owner)
+{
+    struct live_holders *holders = owner;
+
+    for (uint32_t i = 0; i < holders->options.n_sessions; i++) {
+        etcd_session_close(&holders->sessions[i]);
+    }
+    commit_probe_close(holders->probe);
+    free(holders->sessions);
+    free(holders);
+}
+
+const struct sim_actor live_holders_actor = {
+    {turn, deadline_ms, NULL}, stop, idle, complaint, close_holders};
+
+struct live_holders *live_holders_open(const struct live_holders_options *options)
+{
+    struct live_holders *holders = mem_zero(sizeof(*holders));
+
+    holders->options = *options;
+    holders->probe = commit_probe_open(&holders->options.place);
+    holders->sessions = mem_zero(options->n_sessions * sizeof(holders->sessions[0]));
+    for (uint32_t i = 0; i < options->n_sessions; i++) {
+        open_session(holders, i);
+    }
+    return holders;
+}
+
+struct live_holders_counts live_holders_count(const struct live_holders *holders)
+{
+    struct live_holders_counts counts = holders->counts;
+
+    for (uint32_t i = 0; i < holders->options.n_sessions; i++) {
+        counts.held += holders->sessions[i].id != 0;
+    }
+    return counts;
+}
