@@ -2,12 +2,14 @@
 #include "base/injected.h"
 #include "node/node.h"
 #include "node/node_parts.h"
+#include "node/peer/peer_link.h"
 #include "node/trust/trust_keeper_private.h"
 
 void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 {
     raftlog_set_plants(node->log, log_plants);
     node->reconfigure.plants = log_plants;
+    node->peers->plants = log_plants;
     node->rollback.plants = log_plants;
     proposals_plant(node->proposals, log_plants);
     kv_set_plants(node->kv, kv_plants);
