@@ -128,6 +128,7 @@
 #define LIMIT_IDLE_CALLS      1024    /* ended calls kept for reuse */
 #define LIMIT_RENEW_IDS       1024    /* leases renewed by one command */
 #define LIMIT_RENEW_BATCHES   16      /* such commands on their way, unless full */
+#define LIMIT_RENEW_GATHER_MS 250     /* a routine keep-alive waits for others */
 #define LIMIT_RENEWALS        1048576 /* keep-alives that wait for their answers ... */
 #define LIMIT_STREAM_RENEWALS 131072  /* ... and of one stream */
 #define LIMIT_LOCK_PATIENCE   10      /* ms until a waiter enters a long line of a lock */
