@@ -59,6 +59,7 @@ struct rig_member {
 struct log_rig {
     char dir[48];
     unsigned n_members;
+    bool closes_links; /* of a stopped member, as its kernel would */
     struct rig_member members[RIG_MEMBERS_MAX + 1]; /* by id */
     uint64_t now_ns;
     uint64_t seed;
@@ -174,8 +175,11 @@ static void rig_send(void *owner, uint64_t to, struct slice bytes)
 
 static size_t rig_backlog(void *owner, uint64_t to)
 {
-    (void)to;
-    return ((struct rig_member *)owner)->backlog;
+    const struct rig_member *member = owner;
+
+    return member->rig->closes_links && member->rig->members[to].log == NULL
+               ? SIZE_MAX
+               : member->backlog;
 }
 
 static const struct raftlog_events rig_log_events = {rig_send, rig_backlog};
