@@ -87,6 +87,8 @@ struct node {
     uint64_t turn_ms;             /* when this turn began */
     uint64_t turned_ms;           /* when the last turn ended */
     uint64_t woke_ms;             /* when it began to turn again after it was stopped */
+    bool slept;                   /* before the last turn */
+    unsigned plants;              /* injected bugs: enum raftlog_plant */
     struct peers *peers;
     struct rollback_check rollback;
     struct commit_mark commit_mark;

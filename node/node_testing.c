@@ -9,6 +9,7 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 {
     raftlog_set_plants(node->log, log_plants);
     node->reconfigure.plants = log_plants;
+    node->plants = log_plants;
     node->peers->plants = log_plants;
     node->rollback.plants = log_plants;
     proposals_plant(node->proposals, log_plants);
