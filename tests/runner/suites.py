@@ -23,6 +23,7 @@ PRODUCER_SEEDS = {"check": "20", "soak": "20000"}
 IO_THREAD_SEEDS = {"check": "30", "soak": "5000"}
 DROPPED_SEEDS = {"check": "40", "soak": "5000"}
 DISK_SEEDS = {"check": "6", "soak": "600"}  # six cover both sizes with both loads
+HOLDER_SEEDS = {"check": "3", "soak": "300"}  # three cover both sizes and early commit
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug. They are unmanaged, unless an m follows them,
 # and have no early commit, unless they end with an e.
@@ -97,6 +98,7 @@ PLANTS = {
              "revoked-writes", "hasty-rotation", "ca-key-asked-once"),
     "dropped": ("ignores-proof", "forgets-yield", "forgets-outlived", "hasty-yield",
                 "copy-replaces"),
+    "holders": ("no-redial", "stranded-waits", "never-aside", "skips-turns", "no-busy-heartbeat"),
 }
 # Found by rare seeds: for soak.
 SLOW_PLANTS = {"raftlog": ("learners-count", "read-without-round", "install-keeps-suffix"),
@@ -283,6 +285,7 @@ def simulations(effort):
         Suite("sim/io-threads", [sim, "node", "--io-threads", "--seeds", IO_THREAD_SEEDS[effort],
                                  "--also", "16683"], limit),
         Suite("sim/disks", [sim, "disks", "--seeds", DISK_SEEDS[effort]], limit),
+        Suite("sim/holders", [sim, "holders", "--seeds", HOLDER_SEEDS[effort]], limit),
         Suite("sim/dropped", [sim, "dropped", "--seeds", DROPPED_SEEDS[effort]], limit),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         script("sim/model", "tests/model/test_model.py", 900),

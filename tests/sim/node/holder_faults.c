@@ -108,6 +108,19 @@ static void stall_while_leading(struct holder_scene *scene)
     }
 }
 
+/* The follower returns when the log that it lacks is gone, and needs a snapshot. */
+static void send_snapshot_slowly(struct holder_scene *scene)
+{
+    isolate_follower(scene);
+    holder_scene_run(scene, 8 * SIM_S);
+    for (uint32_t other = 1; other <= scene->cluster.n_members; other++) {
+        sim_net_set_link_delay(scene->net, other, scene->follower->number, 200 * SIM_MS);
+        sim_net_set_link_delay(scene->net, scene->follower->number, other, 200 * SIM_MS);
+    }
+    sim_net_set_speed(scene->net, 100 * SIM_US); /* 10 kB/s */
+    sim_net_heal(scene->net);
+}
+
 static void black_out(struct holder_scene *scene)
 {
     for (uint32_t member = 1; member <= scene->cluster.n_members; member++) {
@@ -211,6 +224,7 @@ static void hang_leader_disk(struct holder_scene *scene)
     sim_host_set_latency(scene->leader->host, 20 * SIM_S, 20 * SIM_S);
 }
 
+/* The longer TTLs are those that docs/locks.md advises for these faults. */
 const struct holder_scenario holder_scenarios[] = {
     {"none", do_nothing},
     {"forget-to-leader", forget_to_leader},
@@ -222,13 +236,14 @@ const struct holder_scenario holder_scenarios[] = {
     {"isolated-follower", isolate_follower},
     {"isolated-leader", isolate_leader, ALLOWS_PAUSE},
     {"stalling-leader", stall_while_leading, ALLOWS_PAUSE},
-    {"packet-loss", lose_packets, ALLOWS_PAUSE | ALLOWS_OUTAGE},
+    {"packet-loss", lose_packets, ALLOWS_PAUSE | ALLOWS_OUTAGE, 20000},
+    {"slow-snapshot", send_snapshot_slowly, .needs_snapshot = true},
     {"blackout", black_out, ALLOWS_PAUSE | ALLOWS_OUTAGE},
     {"killed-leader", kill_leader},
     {"paused-leader", pause_leader, ALLOWS_PAUSE},
     {"hung-leader", hang_leader, ALLOWS_PAUSE | ALLOWS_SILENCE},
-    {"starved-leader", starve_leader, ALLOWS_PAUSE | ALLOWS_OUTAGE},
-    {"starved-follower", starve_follower},
+    {"starved-leader", starve_leader, ALLOWS_PAUSE | ALLOWS_OUTAGE, 20000},
+    {"starved-follower", starve_follower, ALLOWS_PAUSE, 20000},
     {"two-followers", isolate_one_and_pause_others, ALLOWS_PAUSE | ALLOWS_OUTAGE},
     {"slow-disks", slow_disks, ALLOWS_PAUSE},
     {"slow-disks-busy", slow_busy_disks, ALLOWS_PAUSE},

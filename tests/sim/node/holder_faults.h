@@ -13,7 +13,7 @@ struct holder_scene {
 };
 
 enum holder_allowance {
-    ALLOWS_PAUSE = 1 << 0,   /* of lease time, so abandoned leases may expire late */
+    ALLOWS_PAUSE = 1 << 0,   /* of lease time or a member: leases may expire late */
     ALLOWS_OUTAGE = 1 << 1,  /* the fault can keep a quorum from committing in time */
     ALLOWS_SILENCE = 1 << 2, /* a member stops without closing its connections */
 };
@@ -22,6 +22,8 @@ struct holder_scenario {
     const char *name;
     void (*strike)(struct holder_scene *scene); /* may let time pass */
     unsigned allows;                            /* enum holder_allowance */
+    uint64_t ttl_ms;                            /* 0: 10 s */
+    bool needs_snapshot; /* logs are short, and a member must install one */
 };
 
 /* Ends with a row without a name. */

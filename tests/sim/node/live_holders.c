@@ -10,7 +10,9 @@
 #include "tests/sim/node/commit_probe.h"
 #include "tests/sim/node/etcd_session.h"
 
-#define SILENT_MS 2500 /* without any CPU time, a member does not count as running */
+/* A renewal takes up to five event-loop iterations. A member counts as running if it gets
+ * one in this part of the TTL. */
+#define RUNNING_PART 10
 
 struct member_record {
     uint64_t turned_ms; /* by the member's own clock */
@@ -37,7 +39,7 @@ static void observe_members(struct live_holders *holders, uint64_t now_ms)
         if (node != NULL && node->turned_ms != record->turned_ms) {
             record->turned_ms = node->turned_ms;
             record->ran_ms = now_ms;
-        } else if (now_ms >= record->ran_ms + SILENT_MS) {
+        } else if (now_ms >= record->ran_ms + holders->options.ttl_ms / RUNNING_PART) {
             record->silent_ms = now_ms;
         }
     }
