@@ -98,7 +98,7 @@ static bool drop_new(struct import_plan *plan)
     }
     return rc == 0 &&
            retention_delete(import->client, &import->layout, plan->release, now.revision,
-                            &gone, NULL) == 0 &&
+                            NULL, &gone, NULL) == 0 &&
            gone;
 }
 
@@ -207,7 +207,7 @@ static int free_first(struct import_plan *plan, struct err *err)
     for (size_t i = 0; rc == 0 && done && i < 2 * plan->freed_releases; i += 2) {
         rc = retention_delete(import->client, &import->layout,
                               api_slice(plan->freed[i].key), plan->pointers.revision,
-                              &done, err);
+                              NULL, &done, err);
     }
     if (rc == 0 && done && plan->freed_records > 0) {
         rc = free_records(plan, err);
@@ -297,8 +297,8 @@ static int drop_old(struct import *import, int64_t now, struct import_result *re
                                     &import->session->arena, &n);
     }
     for (size_t i = 0; rc == 0 && done && i < n; i++) {
-        rc = retention_delete(import->client, &import->layout, expired[i], now, &done,
-                              err);
+        rc = retention_delete(import->client, &import->layout, expired[i], now, NULL,
+                              &done, err);
         result->releases_deleted += done;
         if (rc == ERR_UNSAFE) {
             fprintf(stderr, "--keep skipped a release: %s\n", err->text);

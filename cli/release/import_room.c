@@ -78,7 +78,7 @@ static int free_release(struct import_plan *plan, struct preflight *check,
     struct key_range manifest = {.key = api_bytes(release_manifest_key(release, arena))};
     size_t keys = 0;
     int64_t listed;
-    int rc = retention_check_locks(plan->import->client, release, &listed, err);
+    int rc = retention_check_locks(plan->import->client, release, NULL, &listed, err);
 
     if (rc != 0) {
         return rc == ERR_UNSAFE ? 0 : rc;

@@ -159,8 +159,8 @@ static int refuse_locked(struct slice key, struct err *err)
     return ERR_UNSAFE;
 }
 
-int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
-                          struct err *err)
+int retention_check_locks(struct client *client, struct slice release,
+                          struct deleted_keys *records, int64_t *rev, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Etcdserverpb__RangeResponse *page;
@@ -182,7 +182,9 @@ int retention_check_locks(struct client *client, struct slice release, int64_t *
                 rc = period_history_resolve(client, api_slice(kv->key), kv->mod_revision,
                                             &state, err);
             }
-            if (rc == 0 && state != LOCK_STATE_NONE) {
+            if (rc == 0 && state == LOCK_STATE_RECORD && records != NULL) {
+                deleted_keys_add(records, api_slice(kv->key));
+            } else if (rc == 0 && state != LOCK_STATE_NONE) {
                 rc = refuse_locked(api_slice(kv->key), err);
             }
         }
@@ -194,7 +196,8 @@ int retention_check_locks(struct client *client, struct slice release, int64_t *
 }
 
 int retention_delete(struct client *client, const struct layout *layout,
-                     struct slice release, int64_t rev, bool *done, struct err *err)
+                     struct slice release, int64_t rev, struct deleted_keys *records,
+                     bool *done, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct key_range files = key_range_of_prefix(release, &arena);
@@ -202,7 +205,7 @@ int retention_delete(struct client *client, const struct layout *layout,
     Etcdserverpb__TxnResponse *res;
     struct txn_build txn;
     int64_t listed;
-    int rc = retention_check_locks(client, release, &listed, err);
+    int rc = retention_check_locks(client, release, records, &listed, err);
 
     txn_build_init(&txn, &arena);
     txn_build_if_unchanged(&txn, release, api_slice(files.range_end), listed);

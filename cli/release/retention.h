@@ -3,6 +3,7 @@
 #define KVD_CLI_RELEASE_RETENTION_H
 
 #include "cli/release/catalog.h"
+#include "cli/release/deleted_keys.h"
 #include "cli/session.h"
 
 struct retention {
@@ -31,13 +32,15 @@ struct slice *retention_expired(const struct retention *retention, struct slice 
 void retention_close(struct retention *retention);
 
 /* Returns ERR_UNSAFE if deleting the release would damage a lock (lock_state.h). *rev is
- * the revision at which its keys were listed. */
-int retention_check_locks(struct client *client, struct slice release, int64_t *rev,
-                          struct err *err);
+ * the revision at which its keys were listed. Unless `records` is NULL, the records of
+ * --once-per jobs are added to it instead of being refused. */
+int retention_check_locks(struct client *client, struct slice release,
+                          struct deleted_keys *records, int64_t *rev, struct err *err);
 
 /* Deletes files and manifest. *done is false if a pointer changed after rev, or the
  * release during the call. Also returns the errors of retention_check_locks. */
 int retention_delete(struct client *client, const struct layout *layout,
-                     struct slice release, int64_t rev, bool *done, struct err *err);
+                     struct slice release, int64_t rev, struct deleted_keys *records,
+                     bool *done, struct err *err);
 
 #endif

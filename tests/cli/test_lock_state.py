@@ -91,6 +91,11 @@ ROWS = (
     Row("release delete", "releases; locked $K $P v1", (), "belongs to a lock", CONDITION),
     Row("release delete", "releases; kvctl lock $P/releases/v1/b --once-per 1h -- true; $K $P v1",
         (), "b.period belongs to", CONDITION),
+    Row("release delete", "releases; kvctl lock $P/releases/v1/b --once-per 1h -- true; "
+        '$K $P v1 --force; test -z "$(kvctl get --prefix $P/releases/v1)"', (),
+        r"deleted v1.*deleted \S+/v1/b.period, the record of"),
+    Row("release delete", "releases; kvctl lock $P/releases/v1/b --once-per 1h -- true; "
+        "locked $K $P v2 v1 --force", (), "^Error.*migrate/.* belongs to a lock", CONDITION),
     Row("release edit", "releases; EDITOR='sed -i s/v/w/' locked $K $P a --keep 1", (),
         "deleted 1 old.*--keep skipped"),
     Row("release promote", "releases; kvctl import conf --prefix $P-test --release; "
