@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "api/bytes.h"
+#include "api/lock_key.h"
 #include "api/status.h"
 #include "base/array.h"
 #include "base/limits.h"
@@ -43,24 +44,14 @@ struct ending {
  */
 static char *lock_of(struct slice key, int64_t lease)
 {
-    const uint8_t *slash = memrchr(key.ptr, '/', key.len);
-    size_t name_len = slash != NULL ? (size_t)(slash - key.ptr) : key.len;
-    struct slice rest = slice_of(key.ptr + name_len, key.len - name_len);
-    char id[24];
+    struct slice lock;
     char *name;
 
-    snprintf(id, sizeof(id), "/%s%" PRIx64, lease < 0 ? "-" : "",
-             lease < 0 ? -(uint64_t)lease : (uint64_t)lease);
-    if (!slice_starts_with(rest, slice_str(id))) {
+    if (lease == 0 || lock_key_parse(key, LOCK_KEY_ANY_SLOTS, &lock) != lease) {
         return NULL;
     }
-    rest = slice_of(rest.ptr + strlen(id), rest.len - strlen(id));
-    if (rest.len > 0 && !slice_eq(rest, slice_str(".shared")) &&
-        !slice_starts_with(rest, slice_str(".slots-"))) {
-        return NULL;
-    }
-    name = mem_zero(name_len + 1);
-    memcpy(name, key.ptr, name_len);
+    name = mem_zero(lock.len + 1);
+    memcpy(name, lock.ptr, lock.len);
     make_printable(name);
     return name;
 }

@@ -1,9 +1,7 @@
 /* Classifies and maps keys by name, without any I/O. */
 #include "cli/mirror/scope.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
+#include "api/lock_key.h"
 #include "api/standby.h"
 #include "base/prefix.h"
 #include "cli/files/layout.h"
@@ -47,17 +45,5 @@ struct slice scope_target_key(const struct scope *scope, struct slice key,
 
 bool lock_queue_of_key(struct slice key, int64_t lease, struct slice *queue)
 {
-    struct slice name = slice_before_last(key, '/');
-    char hex[24];
-    size_t len;
-
-    if (lease == 0 || name.len == key.len) {
-        return false;
-    }
-    len = (size_t)snprintf(hex, sizeof(hex), "%" PRIx64, (uint64_t)lease);
-    if (key.len < name.len + 1 + len || memcmp(key.ptr + name.len + 1, hex, len) != 0) {
-        return false;
-    }
-    *queue = name;
-    return key.len == name.len + 1 + len || key.ptr[name.len + 1 + len] == '.';
+    return lease != 0 && lock_key_parse(key, LOCK_KEY_UNSIGNED, queue) == lease;
 }

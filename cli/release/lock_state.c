@@ -2,17 +2,14 @@
  * period's record (run/period.h) has no such mark, so its value must be plausible too. */
 #include "cli/release/lock_state.h"
 
-#include <fnmatch.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include "base/limits.h"
+#include "api/lock_key.h"
 #include "cli/files/layout.h"
 #include "cli/print/quote.h"
 
 #define FORCED_PREFIX    "_kvd/lock-released/"
-#define ENTRY_NAME_MAX   (64 + LIMIT_LOCK_HOLD_NAME) /* after the last slash */
 #define UNIX_TIME_DIGITS 10
 #define PERIOD_MIN_S     1500000000 /* July 2017 */
 #define PERIOD_AHEAD_S   31536000   /* a year, for clocks that differ */
@@ -81,26 +78,7 @@ enum lock_state lock_state_check(struct slice key, struct key_state now,
 
 int64_t lock_state_named_lease(struct slice key)
 {
-    const uint8_t *slash = key.len > 0 ? memrchr(key.ptr, '/', key.len) : NULL;
-    size_t len = slash != NULL ? (size_t)(key.ptr + key.len - slash) - 1 : 0;
-    char name[ENTRY_NAME_MAX] = "";
-    char canonical[sizeof("-8000000000000000")];
-    char *suffix;
-    int64_t lease;
-
-    if (len == 0 || len >= sizeof(name) || memchr(slash + 1, '\0', len) != NULL) {
-        return 0;
-    }
-    memcpy(name, slash + 1, len);
-    lease = strtoll(name, &suffix, 16);
-    if (*suffix != '\0' && strcmp(suffix, ".shared") != 0 &&
-        fnmatch(".slots-[1-9]*.?*", suffix, 0) != 0) {
-        return 0;
-    }
-    *suffix = '\0';
-    (void)snprintf(canonical, sizeof(canonical), "%s%" PRIx64, lease < 0 ? "-" : "",
-                   lease < 0 ? -(uint64_t)lease : (uint64_t)lease);
-    return strcmp(name, canonical) == 0 ? lease : 0;
+    return lock_key_parse(key, LOCK_KEY_STANDARD, NULL);
 }
 
 bool lock_state_is_entry(struct slice key, int64_t lease)
@@ -120,14 +98,7 @@ bool lock_state_has_period_name(struct slice key)
 
 bool lock_state_resembles_entry(struct slice key, int64_t lease)
 {
-    size_t len = key.len;
-
-    for (size_t i = key.len; i > 0 && key.ptr[i - 1] != '/'; i--) {
-        if (key.ptr[i - 1] == '.') {
-            len = i - 1;
-        }
-    }
-    return lock_state_is_entry(slice_of(key.ptr, len), lease);
+    return lease != 0 && lock_key_parse(key, LOCK_KEY_ANY_SUFFIX, NULL) == lease;
 }
 
 bool lock_state_resembles_period(struct slice key, struct key_state now,

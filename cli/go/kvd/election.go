@@ -152,7 +152,7 @@ func (e *Election) awaitLeadership(ctx context.Context, l *Leadership, until tim
 // mayShortenQueue is false for a new candidate and a new value.
 func (e *Election) mayShortenQueue(event *mvccpb.Event) bool {
 	return event.Type == mvccpb.DELETE ||
-		string(event.Kv.Key) != fmt.Sprintf("%s/%x", e.name, uint64(event.Kv.Lease))
+		string(event.Kv.Key) != lockKey(e.name, event.Kv.Lease)
 }
 
 // enter creates the candidate's key. The transaction is safe to repeat even without request IDs.

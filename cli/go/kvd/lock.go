@@ -91,7 +91,7 @@ func (s *Session) newLock(ctx context.Context, name string) *Lock {
 func (l *Lock) fenced() clientv3.KV { return l.client.newKV(l) }
 
 // ownKey begins every key that the session can have in the lock's queue.
-func (l *Lock) ownKey() string { return fmt.Sprintf("%s/%x", l.name, uint64(l.session.lease)) }
+func (l *Lock) ownKey() string { return lockKey(l.name, int64(l.session.lease)) }
 
 // join runs a wait for the lock, which also ends with the session, and undoes it if it fails.
 func (l *Lock) join(ctx context.Context, wait func(context.Context) error) error {

@@ -3,6 +3,7 @@
 
 import {call} from "./api.mjs";
 import {h} from "./dom.mjs";
+import {leaseOfLockKey} from "./lock_key.mjs";
 import {ago, authorOf, badge, counted, keyLink} from "./parts.mjs";
 import {asRequest, childOf, isFolder, prefixEnd, without} from "./ranges.mjs";
 
@@ -15,11 +16,10 @@ const LEVELS = {deleted: "bad", new: "good", changed: "plain"};
 
 const byRevision = (a, b) => Number(b.kv.mod_revision) - Number(a.kv.mod_revision);
 
-// Whether a key is a host report or, as in cli/release/lock_state.c, the entry of a lock.
+// Whether a key is a host report or the entry of a lock.
 function isRoutine({key, lease}) {
     const name = atob(key);
-    const named = /\/(-?[0-9a-f]+)(?:\.shared|\.slots-[1-9][^/]*\.[^/]+)?$/.exec(name)?.[1];
-    return Boolean(lease) && (name.includes(".hosts/") || named === BigInt(lease).toString(16));
+    return Boolean(lease) && (name.includes(".hosts/") || leaseOfLockKey(name) === String(lease));
 }
 
 // A deletion has no lease, so it is recognized by another change of its key.

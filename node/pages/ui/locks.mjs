@@ -4,6 +4,7 @@ import {call} from "./api.mjs";
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
 import {commandLine, drawCommand} from "./commands.mjs";
 import {h} from "./dom.mjs";
+import {leaseOfLockKey} from "./lock_key.mjs";
 import {ago, badge, counted} from "./parts.mjs";
 import {prefixEnd} from "./ranges.mjs";
 
@@ -11,7 +12,7 @@ const MAX_QUEUES = 10; // wait queues that are expanded by default
 const TIMES_CHOSEN = 10; // queue times looked up per lock, at one request each
 const TIMES_OTHER = 2;
 
-const isLockKey = ({key}) => /\/[0-9a-f]{1,16}(\.shared|\.slots-.*)?$/.test(key);
+const isLockKey = ({key}) => leaseOfLockKey(key) !== null;
 
 function personOf({owner, value, election}) {
     if (election) {

@@ -59,3 +59,11 @@ Test(mirror_scope, queue_keys_are_recognized_by_name)
     cr_assert_not(in_line("1f", 0x1f, ""));
     cr_assert_not(in_line("", 0x1f, ""));
 }
+
+Test(mirror_scope, a_negative_lease_is_recognized_with_or_without_its_sign)
+{
+    cr_assert(in_line("a/-1f", -0x1f, "a"));
+    cr_assert(in_line("a/-1f.shared", -0x1f, "a"));
+    cr_assert(in_line("a/ffffffffffffffff", -1, "a"));
+    cr_assert_not(in_line("a/-1f", 0x1f, "a"));
+}
