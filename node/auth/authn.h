@@ -11,6 +11,7 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "base/log_limit.h"
 #include "kv/auth/auth.h"
 #include "node/auth/issuers_reload.h"
 #include "node/auth/password_queue.h"
@@ -22,6 +23,7 @@
 struct authn {
     struct user_streams user_streams;
     struct issuers_reload issuers; /* identity providers */
+    struct log_limit empty_logins; /* warnings about empty passwords */
     struct env *env;               /* private, as all below */
     const struct config *config;
     const struct kv *kv;   /* NULL until it is open: nobody is known */

@@ -19,16 +19,35 @@ static const struct kv *state_of(const struct call *call)
 
 /* The name in a certificate counts when the option says so, or the key is listed for it.
  */
-static const char *peer_name_of(const struct call *call)
+static const char *certificate_name_of(const struct call *call)
 {
-    if (call->from_gateway) {
-        return NULL;
-    }
     if (kv_trust_authority(state_of(call)) != NULL) {
         return key_gate_user(call->node, call->conn);
     }
     return call->node->config->client_tls.client_cert_auth ? conn_peer_name(call->conn)
                                                            : NULL;
+}
+
+static const char *peer_name_of(const struct call *call)
+{
+    return call->from_gateway ? NULL : certificate_name_of(call);
+}
+
+enum authz_holder authz_certificate_holder(const struct call *call, const char *user)
+{
+    const char *name = certificate_name_of(call);
+    struct kv_auth_user found;
+
+    if (name == NULL) {
+        bool is_member = kv_trust_authority(state_of(call)) != NULL &&
+                         conn_peer_key(call->conn) != NULL;
+
+        return is_member ? AUTHZ_HOLDER_OTHER : AUTHZ_HOLDER_UNKNOWN;
+    }
+    if (!kv_auth_find_user(state_of(call), name, &found)) {
+        return AUTHZ_HOLDER_UNKNOWN;
+    }
+    return strcmp(name, user) == 0 ? AUTHZ_HOLDER_SAME : AUTHZ_HOLDER_OTHER;
 }
 
 static enum authn_verdict find(struct call *call, struct who *out)

@@ -50,6 +50,16 @@ bool authz_put_out(struct node *node);
  * about a caller. */
 const char *authz_user(struct call *call);
 
+enum authz_holder {
+    AUTHZ_HOLDER_UNKNOWN, /* no certificate, or one that identifies no user or member */
+    AUTHZ_HOLDER_SAME,
+    AUTHZ_HOLDER_OTHER, /* another user, or a member of a managed cluster */
+};
+
+/* Compares the holder of the connection's certificate with a user, also on the gateway.
+ */
+enum authz_holder authz_certificate_holder(const struct call *call, const char *user);
+
 /* The client of a command; its texts are copies in the arena. */
 void authz_fill(struct call *call, struct arena *arena, Kvd__Command__Client *client);
 

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
@@ -112,8 +113,8 @@ struct work {
     struct password_job job;
     struct call *call;
     void (*go_on)(struct call *call); /* when the job is done */
-    char letters[TOKEN_LETTERS + 1];  /* authenticate: of a simple token */
-    char *token;                      /* the same: a signed one */
+    char letters[TOKEN_LETTERS + 1];  /* of a simple token or a random password */
+    char *token;                      /* a signed token */
     Kvd__Command__Authenticate command;
     uint64_t revision; /* of users and roles when the password was compared */
     unsigned tries;
@@ -321,18 +322,40 @@ void rpc_user_add(struct call *call)
     }
 }
 
-/* A request without any password must not open an account that has none. */
-void rpc_user_change_password(struct call *call)
+/* Ends password login by storing a password that nobody knows, which members of every
+ * version understand. A user without a password gets no entry, because it would enable
+ * password login. A missing user does, so that a retry finds its first result. */
+static void remove_password(struct call *call)
 {
     const Etcdserverpb__AuthUserChangePasswordRequest *req =
         (const Etcdserverpb__AuthUserChangePasswordRequest *)call->request;
-    bool is_empty = req->password[0] == '\0' && req->hashedpassword[0] == '\0';
+    Etcdserverpb__AuthUserChangePasswordResponse reply =
+        ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_RESPONSE__INIT;
+    enum api_status status = authz_root(call);
     struct kv_auth_user user;
 
-    if (is_empty && !kv_auth_find_user(call->node->kv, req->name, &user)) {
-        call_fail(call, API_USER_NOT_FOUND);
-    } else if (is_empty && user.no_password) {
-        call_fail(call, API_AUTH_PASSWORD);
+    if (status != API_OK) {
+        call_fail(call, status);
+    } else if (kv_auth_find_user(call->node->kv, req->name, &user) && user.no_password) {
+        call_reply(call, &reply.base);
+    } else if (is_short(call, "")) {
+        refuse_short(call);
+    } else {
+        struct work *work = work_new(call);
+        uint16_t random[TOKEN_LETTERS];
+
+        env_random(call->node->env, random, sizeof(random));
+        token_letters(random, work->letters);
+        work_start(work, work->letters, hashed);
+    }
+}
+
+void rpc_user_change_password(struct call *call)
+{
+    struct password_field field = field_of(call);
+
+    if ((*field.password)[0] == '\0' && (*field.hashed)[0] == '\0') {
+        call_read_index(call, remove_password); /* a lagging member may miss a password */
     } else {
         take_password(call);
     }
@@ -434,20 +457,61 @@ static void issue_signed(struct call *call)
     }
 }
 
+/* Without a quorum, only an administrator logs in, and no refusal is final: another
+ * member may know a newer password. */
+static enum api_status login_status(const struct call *call, const char *name, bool valid)
+{
+    if (call->unconfirmed && !(valid && kv_auth_is_admin(call->node->kv, name))) {
+        return API_NO_LEADER;
+    }
+    return valid ? API_OK : API_AUTH_FAILED;
+}
+
+static void warn_of_empty_password(struct call *call, const char *name)
+{
+    if (log_limit_allows(&call->node->authn.empty_logins, "empty passwords",
+                         env_mono_ms(call->node->env))) {
+        log_warn("empty-password",
+                 "a client logged in with an empty password; unless the account is "
+                 "public, set one with kvctl user passwd",
+                 LOG_TEXT("user", name), LOG_TEXT("client", conn_address(call->conn)));
+    }
+}
+
 static void compared(struct call *call)
 {
-    const char *name = ((Etcdserverpb__AuthenticateRequest *)call->request)->name;
-    bool matches = work_of(call)->job.matches;
+    const Etcdserverpb__AuthenticateRequest *req =
+        (const Etcdserverpb__AuthenticateRequest *)call->request;
+    enum api_status status = login_status(call, req->name, work_of(call)->job.matches);
 
-    if (call->unconfirmed && !(matches && kv_auth_is_admin(call->node->kv, name))) {
-        call_fail(call, API_NO_LEADER); /* another member may know a newer password */
-    } else if (!matches) {
-        call_fail(call, API_AUTH_FAILED);
-    } else if (call->node->authn.signer != NULL) {
+    if (status != API_OK) {
+        call_fail(call, status);
+        return;
+    }
+    if (req->password[0] == '\0') {
+        warn_of_empty_password(call, req->name);
+    }
+    if (call->node->authn.signer != NULL) {
         issue_signed(call);
     } else {
         issue_simple(call);
     }
+}
+
+/* An empty password never makes the holder of a certificate another user. Its own user
+ * continues without a token, which would outlive a revoked key. The gateway needs a
+ * token, so there the password must match too. Returns whether the call was answered. */
+static bool answer_by_certificate(struct call *call, const char *name)
+{
+    Etcdserverpb__AuthenticateResponse reply = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
+    enum authz_holder holder = authz_certificate_holder(call, name);
+    bool is_own = holder == AUTHZ_HOLDER_SAME;
+
+    if (holder == AUTHZ_HOLDER_UNKNOWN || (is_own && call->from_gateway)) {
+        return false;
+    }
+    call_answer(call, login_status(call, name, is_own), &reply.base);
+    return true;
 }
 
 static void compare_now(struct call *call)
@@ -465,6 +529,9 @@ static void compare_now(struct call *call)
     }
     if (kv_auth_find_user(kv, req->name, &user) && user.no_password) {
         call_fail(call, API_NO_PASSWORD_USER);
+        return;
+    }
+    if (req->password[0] == '\0' && answer_by_certificate(call, req->name)) {
         return;
     }
     work->tries++;

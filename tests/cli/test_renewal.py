@@ -194,8 +194,10 @@ class Renewal(unittest.TestCase):
             "get", "job/", "--prefix", "--keys-only").stdout.split()) == 2, pause=POLL)
         member.kvctl("login", "--trust-dir", member.trust_dir)  # revokes the key first
         is_served("replaced")
-        with api_of(member) as api, self.assertRaisesRegex(Failed, "needs the hash of a password"):
+        with api_of(member) as api:
             api.call("etcdserverpb.Auth/UserChangePassword", name="root")
+            with self.assertRaisesRegex(Failed, "no password user"):
+                api.call("etcdserverpb.Auth/Authenticate", name="root")
         root.kvctl("user", "passwd", "root", "--interactive=false", stdin="secret\n")
         root.kvctl("--user", "root:secret", "get", "key")
         is_served("with a password")
