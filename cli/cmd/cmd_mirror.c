@@ -24,6 +24,8 @@ struct options {
 /* Each command uses a slice of this table: cutover's options come first, then the shared
  * ones, then mirror's. */
 static const struct option_spec specs[] = {
+    {"no-locks", 0, OPTION_FLAG, FIELD(mirror.no_locks), NULL,
+     "exit with code 4 while the source has a holder or waiter of a lock"},
     {"undo", 0, OPTION_FLAG, FIELD(undo), NULL,
      "undo the cutover: allow writes at the source and resume mirroring"},
     {"source-lost", 0, OPTION_FLAG, FIELD(source_lost), NULL,
@@ -46,7 +48,7 @@ static const struct option_spec specs[] = {
      "make the target read-only for everyone but root, until the cutover"},
 };
 
-#define N_CUTOVER 4 /* first */
+#define N_CUTOVER 5 /* first */
 #define N_MIRROR  4 /* last */
 #define N_SCOPE   2 /* before those of mirror */
 #define N_SPECS   ARRAY_LEN(specs)
@@ -161,6 +163,12 @@ static enum exit_code cutover(struct mirror *m, const struct options *options,
         return command_fail(err, EXIT_ARGUMENTS,
                             "--undo and --source-lost are mutually exclusive");
     }
+    /* --undo ignores the option, since operators add --undo to the original command. */
+    if (options->mirror.no_locks && options->source_lost) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--no-locks must read the source, so it cannot be combined "
+                            "with --source-lost");
+    }
     return options->undo          ? cutover_undo(m, err)
            : options->source_lost ? cutover_without_source(m, err)
                                   : cutover_run(m, err);
@@ -273,8 +281,10 @@ const struct command command_mirror_cutover = {
         "--prefix. A kvd source becomes read-only. An etcd source still accepts\n"
         "deletes, which reach the target while the mirror runs. The target's\n"
         "revision is advanced, so that fencing tokens keep increasing.\n\n"
+        "Use --no-locks for every planned cutover. Without it, held locks depend\n"
+        "on the running mirror, and can have two holders if it stops.\n\n"
         "Examples:\n"
-        "  kvctl mirror cutover --from http://etcd1:2379\n"
+        "  kvctl mirror cutover --no-locks --from http://etcd1:2379\n"
         "  kvctl mirror cutover --from http://etcd1:2379 --undo\n",
     .output = OUTPUT_TEXT,
     .specs = specs,

@@ -5,12 +5,14 @@
 #include <stdio.h>
 
 #include "cli/mirror/mirror.h"
+#include "cli/mirror/source_locks.h"
 
 struct check {
     FILE *out;     /* receives the first differences; NULL: only count them */
     uint64_t keys; /* of the source */
     uint64_t different;
     uint64_t leases; /* of the source */
+    struct source_locks locks;
 };
 
 /* Compares the source at from_revision with the target at to_revision (0: current). */

@@ -6,7 +6,8 @@
 
 /* Blocks puts on the source (alarm.h), waits for the target to catch up, compares both
  * sides and prints the result. Can be repeated after an interruption at any point.
- * Returns EXIT_CONDITION if the sides differ or no mirror is running. */
+ * Returns EXIT_CONDITION if the sides differ, no mirror is running, or --no-locks finds
+ * a lock. */
 enum exit_code cutover_run(struct mirror *m, struct err *err);
 
 /* Promotes the target in its current state after the source is lost. */

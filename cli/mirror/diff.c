@@ -113,6 +113,19 @@ int diff_run(struct side *from, int64_t from_revision, struct side *to,
     return rc;
 }
 
+int diff_scan(struct side *from, diff_cb cb, void *owner, struct err *err)
+{
+    struct cursor cursor;
+    int rc = 0;
+
+    open_cursor(&cursor, from, 0);
+    while (rc == 0 && (rc = step(&cursor, err)) == 0 && cursor.kv != NULL) {
+        rc = cb(owner, cursor.kv, NULL, err);
+    }
+    close_cursor(&cursor);
+    return rc;
+}
+
 bool diff_is_equal(const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to)
 {
     return from->lease == to->lease &&

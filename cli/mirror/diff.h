@@ -14,6 +14,9 @@ typedef int (*diff_cb)(void *owner, const Mvccpb__KeyValue *from,
 int diff_run(struct side *from, int64_t from_revision, struct side *to,
              int64_t to_revision, diff_cb cb, void *owner, struct err *err);
 
+/* Iterates over the current keys of one side, as if the other had none. */
+int diff_scan(struct side *from, diff_cb cb, void *owner, struct err *err);
+
 /* Compares value and lease. */
 bool diff_is_equal(const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to);
 

@@ -24,6 +24,7 @@ struct mirror_options {
     bool replace;              /* overwrite the target's data */
     bool force;                /* promote the target although the source responds */
     bool allow_lower_revision; /* cut over although the target cannot be advanced */
+    bool no_locks;             /* cut over only if the source has no lock */
     bool once;                 /* copy, then exit */
     bool standby;              /* only root may write to the target */
 };

@@ -171,6 +171,8 @@ class Program:
 
 
 class Migration(unittest.TestCase):
+    carries_lock = False
+
     def move(self, size, secure=False):
         self.mirrors = []
         self.places = {name: Site("%s-%s" % (self.id().split(".")[-1], name), server, size, secure)
@@ -223,11 +225,21 @@ class Migration(unittest.TestCase):
         self.addCleanup(mirror.kill)
         self.await_line(mirror, "The target has all")
         program.wait_written()
+        refused = self.started(others[-1])
+        self.assertIn('"app/lock"', refused.communicate(timeout=SECONDS)[0])
+        self.assertEqual(refused.returncode, 4)
+        program.wait_written()
+        if self.carries_lock:
+            others[-1] = others[-1].replace(" --no-locks", "")
+        else:
+            program.client.call("KV/DeleteRange", etcdrpc.DeleteRangeRequest(key=program.lock))
         for line in others:
             ended = self.started(line)
             said = ended.communicate(timeout=SECONDS)[0]
             self.assertEqual(ended.returncode, 0, line + "\n" + said)
         program.move(goes_to)
+        if not self.carries_lock:
+            program.client.call("KV/Put", etcdrpc.PutRequest(key=program.lock, lease=program.lease))
         program.wait_written()
         self.check(goes_to, program)
         for earlier in self.mirrors:  # the forward mirror may still run when the failback starts
@@ -256,6 +268,10 @@ class Migration(unittest.TestCase):
         self.assertIn(program.lock, there, "the lock was lost")
 
     def test_migration_and_failback(self):
+        self.move(size=3 if LONG else 1)
+
+    def test_a_lock_stays_held_without_no_locks(self):
+        self.carries_lock = True
         self.move(size=3 if LONG else 1)
 
     @unittest.skipUnless(LONG, "only in soak")

@@ -13,8 +13,8 @@
  *   finished   once the faults end, the command succeeds
  *
  * Assumed: an interruption is shorter than the ten minutes of an extended or temporary lease,
- * and the mirror keeps renewing once a planned cutover has compared the keys. Not modeled:
- * --undo, --force, several leases in a batch, and two live mirrors. */
+ * and, unless MIRROR_STOPS is set, the mirror keeps renewing once a planned cutover has compared
+ * the keys. Not modeled: --undo, --force, several leases in a batch, and two live mirrors. */
 
 /* The verifier reads its settings from environment variables, so that it is compiled only once.
  * Replay a violation with ./pan -r. Each of these switches is 0 unless it is set to 1:
@@ -25,11 +25,14 @@
  *   STEADY_COMMAND           the command does not crash or time out
  *   STEADY_LEASE             the lease does not expire before the cutover is complete
  *   PLANNED, FAILOVER        the source is never lost, or is lost from the start
+ *   MIRROR_STOPS             the mirror can stop for good, and until the freeze, the holder can
+ *                            release its lock and take it again
+ *   NO_LOCKS                 the command has --no-locks
  *   NO_REQUEST_IDS           the target is etcd, or the user cannot expire request IDs
  *   OVERTAKEN                a revocation can arrive after a mirror has repaired its batch,
  *                            and before a failover has advanced the revision */
 bool OLD_MIRROR, OLD_COMMAND, OLD_SUCCESSOR, STEADY_MIRROR, STEADY_COMMAND, STEADY_LEASE;
-bool PLANNED, FAILOVER, NO_REQUEST_IDS, OVERTAKEN;
+bool PLANNED, FAILOVER, NO_REQUEST_IDS, OVERTAKEN, MIRROR_STOPS, NO_LOCKS;
 byte WITHOUT, ONLY;
 #define SETTING(name) now.name = getenv(#name) != NULL ? atoi(getenv(#name)) : 0
 
@@ -49,6 +52,7 @@ byte WITHOUT, ONLY;
 #define RECHECK_STAGE    13 /* a mirror that finds the target open reads the stage again */
 #define STANDBY_AT_NONE  14 /* it closes the target only before a cutover (0d6fc92e) */
 #define KEEP_RECORD      15 /* an interrupted failover keeps its record (09d3d2d0) */
+#define RECHECK_LOCKS    16 /* --no-locks checks again after the freeze */
 #define WITH(condition)        (WITHOUT != (condition))
 #define MIRROR_HAS(condition)  (!old_mirror && WITH(condition))
 #define COMMAND_HAS(condition) (!OLD_COMMAND && WITH(condition))
@@ -112,7 +116,7 @@ bool source_up;
 bool holds = true; /* the holder relies on its lock */
 bool faults = true;
 
-bool old_mirror;
+bool old_mirror, stopped;
 bool knows_ttl = true, has_source, has_key, was_copying; /* of the mirror */
 bool failover, compared, warned, undisturbed;            /* of the command */
 
@@ -288,6 +292,7 @@ inline command_step() {
     :: command.step == Begin ->
         if
         :: failover && OLD_COMMAND && !claimed -> command.step = Promote
+        :: NO_LOCKS && !failover && command.stage < FROZEN && holds -> restart(command)
         :: else -> set_stage(LEASES, (failover -> ReadMark : Await))
         fi
 
@@ -310,7 +315,10 @@ inline command_step() {
     :: command.step == Await && source_up && SETTLED -> read_state(command); command.step = Freeze
     :: command.step == Freeze -> set_stage(FROZEN, Compare)
     :: command.step == Compare && source_up && (key == Attached || !holds) ->
-        compared = true; command.step = (OLD_COMMAND -> Promote : Confirm)
+        if
+        :: NO_LOCKS && WITH(RECHECK_LOCKS) && holds -> restart(command)
+        :: else -> compared = true; command.step = (OLD_COMMAND -> Promote : Confirm)
+        fi
     :: command.step == Confirm && source_up && SETTLED ->
         read_state(command); command.step = Promote
     :: (command.step == Await || command.step == Compare || command.step == Confirm) &&
@@ -360,6 +368,10 @@ inline fault() {
     /* Without the source, the holder's own deadline has passed too. */
     :: !STEADY_LEASE && lease == Original && !(source_up && compared) ->
         holds = holds && source_up; end_lease()
+    /* Its claim can outlast the mirror, and the source keeps renewing the holder's lease. */
+    :: MIRROR_STOPS && !stopped -> interrupt_mirror(); mirror.step = Exited; stopped = true
+    :: stopped && lease != Absent -> end_lease()
+    :: MIRROR_STOPS && source_up && (holds || stage < FROZEN) -> holds = !holds
     /* A lagging mirror copies the key after the holder has revoked its lease. */
     :: !STEADY_LEASE && !STEADY_MIRROR && source_up && holds && claimed && mirror.step == Idle &&
             CURRENT(mirror) ->
@@ -424,6 +436,7 @@ active proctype cutover() {
         SETTING(OLD_MIRROR); SETTING(OLD_COMMAND); SETTING(OLD_SUCCESSOR); SETTING(STEADY_MIRROR);
         SETTING(STEADY_COMMAND); SETTING(STEADY_LEASE); SETTING(PLANNED); SETTING(FAILOVER);
         SETTING(NO_REQUEST_IDS); SETTING(OVERTAKEN); SETTING(WITHOUT); SETTING(ONLY);
+        SETTING(MIRROR_STOPS); SETTING(NO_LOCKS);
     };
     source_up = !FAILOVER; old_mirror = OLD_MIRROR;
     do
@@ -433,7 +446,7 @@ active proctype cutover() {
         :: command_step()
         :: deliver()
         :: faults -> if :: fault() :: faults = false fi
-        :: stage == DONE && source_up && other_leases_due > 0 -> renew_one()
+        :: stage == DONE && source_up && !stopped && other_leases_due > 0 -> renew_one()
         :: timeout && command.step != Start -> PROMISE(FINISHED, command.step == Exited); break
         fi;
         d_step { check_promises(); forget() }

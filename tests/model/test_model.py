@@ -107,6 +107,7 @@ class Cutover(unittest.TestCase):
         "RECHECK_STAGE": ("", "OPEN"),
         "STANDBY_AT_NONE": (OLD + "PLANNED STEADY_MIRROR STEADY_COMMAND", "OPEN"),
         "KEEP_RECORD": (OLD + "FAILOVER STEADY_MIRROR STEADY_LEASE", "LEASED"),
+        "RECHECK_LOCKS": ("PLANNED MIRROR_STOPS NO_LOCKS", "EXCLUSIVE"),
     }
 
     @classmethod
@@ -144,6 +145,11 @@ class Cutover(unittest.TestCase):
                 if switches:
                     self.assert_holds(switches, ONLY=promise)
                 self.assert_breaks(switches, promise, WITHOUT=condition)
+
+    def test_only_no_locks_keeps_one_holder_if_the_mirror_stops_for_good(self):
+        switches = "PLANNED MIRROR_STOPS STEADY_MIRROR STEADY_COMMAND STEADY_LEASE"
+        self.assert_breaks(switches, "EXCLUSIVE")
+        self.assert_holds(switches + " NO_LOCKS", ONLY="EXCLUSIVE")
 
     def test_the_faults_of_0_7_0_are_found(self):
         for switches, promise in (("FAILOVER STEADY_MIRROR", "LEASED"),
