@@ -7,6 +7,7 @@ import pathlib
 import re
 import subprocess
 import textwrap
+import time
 
 from tests.harness import ROOT, cli_script, report
 from tests.harness.cli_servers import manual, needs_managed
@@ -87,6 +88,21 @@ class Faults(Case):
         self.expect_exit("lock", waiter, 143)
         self.kvctl("unlock", fence)
         self.assert_nothing_is_held()
+
+    def test_the_wait_does_not_count_against_the_ttl(self):
+        def remaining(lease):
+            return int(re.search(r"remaining\((\d+)s", self.kvctl("lease", "timetolive", lease))[1])
+
+        fence = self.exits(0, LOCK)
+        known = {"leases", "found", "2", *self.kvctl("lease", "list").split()}
+        waiter = self.start_lock("--wait", "10m")
+        lease, = eventually("it waits", lambda: set(self.kvctl("lease", "list").split()) - known)
+        eventually("its lease has aged", lambda: remaining(lease) < 3595, pause=0.5)
+        released = time.monotonic()
+        self.kvctl("unlock", fence)
+        self.expect_exit("lock", waiter, 0)
+        left = remaining(lease)  # rounded down
+        self.assertGreaterEqual(left + 1, 3600 - (time.monotonic() - released))
 
     def test_lost_replies_are_retried(self):
         self.relay.last_request = HOLD
