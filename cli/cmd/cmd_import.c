@@ -8,8 +8,10 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/cmd/import_run.h"
+#include "cli/cmd/recover_command.h"
 #include "cli/command.h"
 #include "cli/lib/socket.h"
+#include "cli/print/key_range.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 #include "cli/release/switching.h"
@@ -351,14 +353,52 @@ enum exit_code import_wait(struct session *session, const struct import_options 
                : EXIT_OK;
 }
 
+/* A command line cannot show an unprintable key, so its command covers the prefix. */
+static void print_undo(const struct import *import, const struct deleted_key *item)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct slice base = import->layout.base;
+    struct slice end = api_slice(key_range_of_prefix(base, &arena).range_end);
+    char *key = plain_text(item->key, item->key.len);
+    bool is_printable = slice_eq(slice_str(key), item->key);
+    char *command = recover_command_undo(import->session, item->revision,
+                                         is_printable ? key : slice_text(base, &arena),
+                                         is_printable ? NULL : slice_text(end, &arena));
+
+    fprintf(stderr, "to revert%s: %s\n", is_printable ? "" : " the whole revision",
+            command);
+    free(command);
+    free(key);
+    arena_close(&arena);
+}
+
+/* Renewals keep succeeding, so the client of such a key does not notice its loss. */
+static void warn_of_leased(const struct import *import)
+{
+    for (const struct deleted_key *item = import->leased->first; item != NULL;
+         item = item->next) {
+        char *key = quote_unless_plain(item->key);
+
+        if (import->options->dry_run) {
+            fprintf(stderr, "warning: --prune would delete the leased key %s\n", key);
+        } else {
+            fprintf(stderr, "warning: --prune deleted the leased key %s\n", key);
+            print_undo(import, item);
+        }
+        free(key);
+    }
+}
+
 enum exit_code import_run(struct session *session, const struct import_options *options,
                           const struct tree *tree, struct slice *live, struct err *err)
 {
     struct diff diff = {.printer = &session->printer};
+    struct deleted_keys leased = {.arena = &session->arena};
     struct import import = {.session = session,
                             .client = session_client(session),
                             .options = options,
                             .tree = tree,
+                            .leased = &leased,
                             .diff = options->dry_run ? &diff : NULL};
     bool json = session->printer.format == PRINT_JSON ||
                 session->printer.format == PRINT_JSON_BASE64;
@@ -383,6 +423,7 @@ enum exit_code import_run(struct session *session, const struct import_options *
     rc = release ? import_release(&import, &result, err)
                  : import_plain(&import, &result, err);
     rc = diff_end(&diff, rc, err);
+    warn_of_leased(&import); /* also if a later step has failed */
     free(prefix);
     free(folder);
     code = fence_end(session, exit_code_of(rc), err);

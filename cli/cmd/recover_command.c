@@ -116,11 +116,13 @@ char *recover_command_undo(const struct session *session, int64_t revision,
     char *text;
 
     add_global_options(&line, session);
-    if (key[0] == '-' || end[0] == '-') {
+    if (key[0] == '-' || (end != NULL && end[0] == '-')) {
         add_word(&line, "--");
     }
     add_word(&line, key);
-    add_word(&line, end);
+    if (end != NULL) {
+        add_word(&line, end);
+    }
     text = mem_printf("kvctl undo %" PRId64 "%.*s", revision, (int)buf_len(&line),
                       (const char *)buf_slice(&line).ptr);
     buf_close(&line);

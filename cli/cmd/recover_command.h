@@ -14,7 +14,8 @@ char *recover_command_text(const struct session *session, const char *prefix,
 char *recover_command_revert(struct session *session, const struct exact *exact,
                              int64_t revision);
 
-/* The command that reverts the revision's changes to the keys from `key` up to `end`. */
+/* The command that reverts the revision's changes to the keys from `key` up to `end`,
+ * or to `key` alone if `end` is NULL. */
 char *recover_command_undo(const struct session *session, int64_t revision,
                            const char *key, const char *end);
 

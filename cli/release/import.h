@@ -4,6 +4,7 @@
 
 #include "cli/files/folder_read.h"
 #include "cli/release/catalog.h"
+#include "cli/release/deleted_keys.h"
 #include "cli/release/diff.h"
 #include "cli/release/lock_state.h"
 #include "cli/session.h"
@@ -35,7 +36,8 @@ struct import {
     const struct import_options *options;
     const struct tree *tree;
     struct layout layout;
-    struct diff *diff; /* for a dry run; else NULL */
+    struct diff *diff;           /* for a dry run; else NULL */
+    struct deleted_keys *leased; /* receives the leased keys that --prune deletes */
 };
 
 /* The changes that were made, or would be, for the summary. */

@@ -47,6 +47,7 @@ struct merge {
     struct preflight check;
     struct lock_lookup lookup;
     struct lock_skips look_alikes;
+    struct deleted_keys leased;
     struct arena *arena;               /* of this round */
     size_t next;                       /* file */
     struct slice gone_from, gone_last; /* a run of keys to delete; from.len 0: none */
@@ -202,6 +203,9 @@ static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *er
         return rc == 0 ? end_run(m, err) : rc;
     }
     m->result->deleted++;
+    if (kv->lease != 0) {
+        deleted_keys_add(&m->leased, key);
+    }
     preflight_add(&m->check, GUARD_DELETE, key, kv->value.len, slice_of(NULL, 0));
     m->gone_from = m->gone_from.len == 0 ? key : m->gone_from;
     m->gone_last = key;
@@ -311,6 +315,7 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
     int rc;
 
     *result = (struct import_result){0};
+    m.leased.arena = &import->session->arena;
     txn_build_init(&m.txn, arena);
     rc = preflight_open(&m.check, import->client, false, err);
     rc = rc == 0 ? merge_all(&m, err) : rc;
@@ -327,6 +332,7 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
     }
     if (m.txn.request.n_success == 0 || import->diff != NULL) {
         lock_lookup_warn(&m.look_alikes);
+        deleted_keys_commit(import->leased, &m.leased, 0);
         *done = true;
         return 0;
     }
@@ -334,6 +340,9 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
     if (rc == 0) {
         *done = res->succeeded;
         result->revision = res->header != NULL ? res->header->revision : 0;
+    }
+    if (*done) {
+        deleted_keys_commit(import->leased, &m.leased, result->revision);
     }
     if (rc != 0 || *done) { /* no round follows */
         lock_lookup_warn(&m.look_alikes);

@@ -26,7 +26,8 @@ struct import_plan {
     size_t freed_releases;
     size_t freed_records; /* of the switch log; their ranges follow those of releases */
     size_t freed_keys;    /* outside the releases */
-    bool atomic;          /* they are deleted in the transaction of the switch */
+    struct deleted_keys freed_leased; /* those of them that have a lease */
+    bool atomic; /* they are deleted in the transaction of the switch */
 };
 
 /* Returns ERR_UNMET if the current release is not that of --onto, ERR_EXISTS if the ID is

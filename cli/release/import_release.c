@@ -401,6 +401,9 @@ static int try_import(struct import *import, struct import_plan *plan,
         return show_diff(plan, err);
     }
     rc = store_and_switch(plan, result, err);
+    if (rc == 0) {
+        deleted_keys_commit(import->leased, &plan->freed_leased, result->revision);
+    }
     if (rc == 0 && plan->freed_records > 0) {
         fprintf(stderr,
                 "warning: the quota is full, so %zu older record%s removed from the "

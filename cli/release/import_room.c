@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "cli/errors.h"
+#include "cli/pages.h"
 #include "cli/print/print_ops.h"
 #include "cli/release/ownership.h"
 #include "cli/release/preflight.h"
@@ -180,6 +181,28 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
     return rc;
 }
 
+static int list_leased(struct import_plan *plan, struct key_range range, struct err *err)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    int rc;
+
+    plan->freed_leased.arena = &plan->import->session->arena;
+    request.key = range.key;
+    request.range_end = range.range_end;
+    pages_open(&pages, plan->import->client, &request);
+    while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            if (page->kvs[i]->lease != 0) {
+                deleted_keys_add(&plan->freed_leased, api_slice(page->kvs[i]->key));
+            }
+        }
+    }
+    pages_close(&pages);
+    return rc;
+}
+
 static int free_plain(struct import_plan *plan, struct preflight *check, size_t max,
                       struct err *err)
 {
@@ -204,6 +227,8 @@ static int free_plain(struct import_plan *plan, struct preflight *check, size_t 
         rc = free_range(plan, check, range, &plan->freed_keys, err);
         if (plan->freed_keys == before) { /* such as the gap between two waiters */
             plan->n_freed--;
+        } else if (rc == 0) {
+            rc = list_leased(plan, range, err);
         }
     }
     return rc;

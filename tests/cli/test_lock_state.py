@@ -220,6 +220,41 @@ class Table(Case):
                 self.assertRegex(output, "(?s)" + row.says)
 
 
+@needs_managed
+class PrunedLeases(Case):
+    """import --prune names each leased key that it deletes, with a command that restores it."""
+
+    def setUp(self):
+        super().setUp()
+        self.act_as("alice", "readwrite /app/ --prefix")
+
+    def revert(self, output):
+        self.must("\n".join(re.findall(r"(?m)^to revert[a-z ]*: (.*)", output)))
+        return {kv.key for kv in self.client.prefix(self.key("")).kvs if kv.lease == LEASE}
+
+    def test_the_printed_commands_restore_only_the_leased_keys(self):
+        leased = dict.fromkeys(["b", "it's $(false) \\ \"x\"", "web", HOLDER], ("x", LEASE))
+        for number, script in enumerate(("%s", "%s --release -w json", "full; %s --release")):
+            with self.subTest(script):
+                self.env["P"] = f"/app/{number}"
+                self.store({**leased, **dict.fromkeys("cdefg", ("old", 0))})
+                output = self.must(script % "kvctl import conf --prefix $P --prune")
+                self.assertEqual(output.count("deleted the leased key"), 3, output)
+                self.assertNotIn("web", self.revisions())
+                self.assertEqual(self.revert(output), set(map(self.key, leased)))
+                self.assertNotIn("c", self.revisions())
+
+    def test_a_dry_run_warns_and_an_unprintable_key_is_quoted(self):
+        self.store({"web\x1b\0": ("x", LEASE)})
+        self.assertNotIn("leased", self.must("kvctl import conf --prefix $P"))
+        output = self.must("kvctl import conf --prefix $P --prune --dry-run")
+        self.assertIn(r'would delete the leased key "/app/web\x1b\x00"', output)
+        self.assertNotIn("undo", output)
+        output = self.must("kvctl import conf --prefix $P --prune")
+        self.assertNotIn("\x1b", output)
+        self.assertEqual(self.revert(output), {self.key("web\x1b\0")})
+
+
 class Periods(Case):
     """Only the history tells a job's record from a setting with the same name and value."""
 
