@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "api/standby.h"
 #include "cli/admin/lock_list.h"
 #include "cli/command.h"
 #include "cli/doctor/diagnosis.h"
@@ -24,6 +25,8 @@ struct status {
     struct member_table members;
     const char *user; /* NULL: unknown, or authentication is disabled */
     bool auth_disabled;
+    bool knows_standby;
+    bool is_standby;
     bool is_restricted; /* the user is known to be unable to read some keys */
     bool has_locks;     /* the next two are known */
     uint64_t held;
@@ -112,6 +115,26 @@ static void check_readable(struct status *s, const struct source *source,
     }
 }
 
+static void check_standby(struct status *s, const struct source *source)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    const Etcdserverpb__AlarmResponse *res;
+    struct failure failure = {0};
+    struct err err;
+
+    request.memberid = ALARM_MEMBER_STANDBY;
+    if (client_call(source->client, &client_alarm, &request.base, &s->session->arena,
+                    &res, &err) != 0) {
+        failure_record(&failure, source, "the standby state", &err);
+        failure_report(&failure, source, &s->findings);
+        return;
+    }
+    s->knows_standby = true;
+    for (size_t i = 0; i < res->n_alarms; i++) {
+        s->is_standby |= res->alarms[i]->memberid == ALARM_MEMBER_STANDBY;
+    }
+}
+
 static void collect(struct status *s)
 {
     struct failure failure = {0};
@@ -123,6 +146,11 @@ static void collect(struct status *s)
     reader = find_reader(&s->sources);
     check_readable(s, reader, &failure);
     failure_report(&failure, reader, &s->findings);
+    /* A server without a report may be etcd, which writes this request to its log. */
+    if (reader != NULL && checkup_of(reader)->report != NULL &&
+        !failure_is_fault(&failure)) {
+        check_standby(s, reader);
+    }
     findings_sort(&s->findings);
 }
 
@@ -180,6 +208,11 @@ static void print_text(const struct status *s, FILE *out)
         fprintf(out, "user %s\n", s->user != NULL ? s->user : "unknown");
     }
     member_table_print(&s->members, out);
+    if (s->is_standby) {
+        fputs("This cluster is a standby, and read-only for applications. Check its "
+              "replication with kvctl mirror status.\n",
+              out);
+    }
     if (s->has_locks) {
         fprintf(out, "%s: %" PRIu64 " held, %" PRIu64 " waiting\n",
                 s->is_restricted ? "Readable locks" : "Locks", s->held, s->waiting);
@@ -199,6 +232,12 @@ static void print_json(const struct status *s, struct printer *p)
     diagnosis_write_text(j, "context", s->session->settings.context);
     diagnosis_write_text(j, "user", s->user);
     member_table_write_json(&s->members, j);
+    json_name(j, "standby");
+    if (s->knows_standby) {
+        json_bool(j, s->is_standby);
+    } else {
+        json_none(j);
+    }
     json_name(j, "locks");
     if (!s->has_locks) {
         json_none(j);
@@ -249,7 +288,7 @@ const struct command command_status = {
         "counts the locks, runs the checks of kvctl doctor, and prints the first\n"
         "five findings. It searches for locks and configuration releases under\n"
         "the prefixes that you may read. It also works without a quorum, and\n"
-        "shows missing facts as unknown.\n\n"
+        "shows missing facts as unknown. It says so if the cluster is a standby.\n\n"
         "Exits with code 0 if no problem was found, 2 if no member responded, and\n"
         "1 otherwise. Warnings do not change the exit code.\n\n"
         "Examples:\n"

@@ -297,23 +297,34 @@ static void check_quota(const struct checks *checks, const struct source *source
     }
 }
 
+static bool is_near_limit(uint64_t used, uint64_t limit)
+{
+    return limit > 0 && used * 100 / limit >= QUOTA_PERCENT;
+}
+
 static void check_prefixes(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__ListQuotasResponse *list = checkup_of(source)->quotas;
 
     for (size_t i = 0; list != NULL && i < list->n_quotas; i++) {
         const Kvd__V1__Quota *quota = list->quotas[i];
+        char *prefix =
+            quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
 
+        /* Without the usage, which changes, all members' answers give one finding. */
+        if (is_near_limit(quota->bytes, quota->max_bytes) ||
+            is_near_limit(quota->keys, quota->max_keys)) {
+            findings_add(checks->out, FINDING_PREFIX_QUOTA,
+                         mem_printf("the prefix %s uses %d%% or more of its quota",
+                                    prefix, QUOTA_PERCENT));
+        }
         if (quota->throttled) {
-            char *prefix =
-                quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
-
             findings_add(checks->out, FINDING_THROTTLED,
                          mem_printf("the prefix %s is throttled: puts are refused "
                                     "because its old versions take too much space",
                                     prefix));
-            free(prefix);
         }
+        free(prefix);
     }
 }
 

@@ -48,7 +48,10 @@ class Status(unittest.TestCase):
         found = json.loads(cluster.kvctl("status", "-w", "json").stdout)
         self.assertEqual((found["user"], found["locks"]), ("root", {"held": 2, "waiting": 2}))
         self.assertEqual(set(found) - set(json.loads(cluster.kvctl("doctor", "-wjson").stdout)),
-                         {"context", "user", "members", "locks"})
+                         {"context", "user", "members", "standby", "locks"})
+        self.assertIs(found["standby"], False)
+        self.assertNotIn("standby", text)
+        self.check_quotas(cluster, alice)
 
         files = os.path.join(cluster.folder, "files")
         os.mkdir(files)
@@ -73,13 +76,36 @@ class Status(unittest.TestCase):
         eventually("no leader", lambda: leader.metric("etcd_server_has_leader") == 0)
         done = status(1, "-w", "json", "--debug")
         found = json.loads(done.stdout)
-        self.assertEqual((found["user"], found["locks"]), ("alice", None))
+        self.assertEqual((found["user"], found["locks"], found["standby"]), ("alice", None, None))
         self.assertEqual({member["name"]: member["role"] for member in found["members"]},
                          {leader.name: "voter", paused.name: None, other.name: None})
         self.assertIn("Report", done.stderr)
         self.assertNotRegex(done.stderr, r"\b(UserGet|Range|List)\b")
         leader.kill()
         self.assertIn("Locks: unknown", status(2).stdout)
+
+    def check_quotas(self, cluster, alice):
+        for key in "abcd":
+            cluster.kvctl("put", "/app/q/" + key, "x" * 12)  # 20 bytes
+        cluster.kvctl("quota", "set", "/other/l/", "--keys", "1")  # full, and hidden from alice
+        for size, keys, warnings in ((100, "unlimited", 1), ("unlimited", 5, 1), (10, 1, 1),
+                                     (101, 6, 0)):
+            cluster.kvctl("quota", "set", "/app/q/", f"--bytes={size}", f"--keys={keys}")
+            for command in ("status", "doctor"):
+                text = alice.kvctl(command).stdout
+                self.assertEqual(text.count("Warning: the prefix /app/q/ uses 80%"), warnings, text)
+                self.assertNotIn("/other/", text)
+        found = json.loads(cluster.kvctl("doctor", "-w", "json").stdout)
+        self.assertIn("prefix-quota-near", [one["kind"] for one in found["warnings"]])
+
+    def test_a_standby_is_named_to_a_restricted_user(self):
+        source, target = (self.enterContext(ManagedServer({}, size=1)) for _ in range(2))
+        alice, operator = target.user_with("alice", "read /app/ --prefix"), source.new_user()
+        for name, cluster in (("a", source), ("b", target)):
+            operator.kvctl("login", cluster.invite("--user", "root"), "--name", name)
+        operator.kvctl("mirror", "--from-context", "a", "--context", "b", "--standby", "--once")
+        self.assertIn("This cluster is a standby", alice.kvctl("status").stdout)
+        self.assertIs(json.loads(alice.kvctl("status", "-w", "json").stdout)["standby"], True)
 
     def test_color_is_only_for_a_terminal(self):
         cluster = self.enterContext(Cluster("status-color", size=1)).start_and_wait()
