@@ -9,17 +9,31 @@
 #include "cli/option.h"
 #include "cli/run/fence_origin.h"
 
+/* A fence that was read from a file may end with LF or CRLF. Of the latter, a shell's
+ * command substitution leaves the CR. */
+static const char *without_line_break(const char *text, struct arena *arena)
+{
+    char *copy = arena_text(arena, text);
+
+    for (size_t len = strlen(copy); len > 0 && strchr("\r\n", copy[len - 1]); len--) {
+        copy[len - 1] = '\0';
+    }
+    return copy;
+}
+
 int fence_parse(const char *text, struct arena *arena, Kvd__V1__Fence **out,
                 struct err *err)
 {
     static const struct option_spec spec = {.name = "TOKEN", .type = OPTION_NUMBER};
-    const char *colon = text != NULL ? strrchr(text, ':') : NULL;
+    const char *colon;
     Kvd__V1__Fence *fence;
 
     if (text == NULL) {
         *out = NULL;
         return 0;
     }
+    text = without_line_break(text, arena);
+    colon = strrchr(text, ':');
     fence = arena_alloc(arena, sizeof(*fence));
     kvd__v1__fence__init(fence);
     if (colon == NULL || colon == text ||

@@ -44,6 +44,14 @@ class Fences(cli_script.Case):
         self.client.delete(b"/app/lock/a")
         return self.revision()
 
+    def test_a_fence_may_end_with_a_line_break(self):
+        fence = self.run_script("kvctl lock /app/lock --detach --ttl 1h").stdout
+        self.env["FENCE"] = fence.removesuffix("\n") + "\r\n"
+        for code in (0, FENCED):
+            for command in ("put /app/a 1 --fence", "import v1 --prefix $P --fence", "unlock"):
+                done = self.run_script(f'kvctl {command} "$FENCE"')
+                self.assertEqual(done.returncode, code, done.stderr)
+
     def run_with_loss_at(self, request, command):
         """Returns whether the command sent so many requests for its prefix."""
         count, lost = itertools.count(), []

@@ -33,6 +33,21 @@ Test(fence, last_colon_divides_name_and_token)
     cr_assert_eq(memcmp(fence->name.data, "deploy:a:b", fence->name.len), 0);
 }
 
+Test(fence, only_a_final_line_break_is_ignored)
+{
+    static const char *const texts[] = {"a\n:42\n", "a\n:42\r\n", "a\n:42\r"};
+    Kvd__V1__Fence *fence;
+
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        cr_assert_eq(fence_parse(texts[i], &arena, &fence, &err), 0, "%s", err.text);
+        cr_assert_eq(fence->token, 42);
+        cr_assert_eq(fence->name.len, 2);
+    }
+    cr_assert_eq(fence_parse("a:4\n2", &arena, &fence, &err), ERR_INVALID);
+    cr_assert_eq(fence_parse("a:\n", &arena, &fence, &err), ERR_INVALID);
+    cr_assert_eq(fence_parse("\n", &arena, &fence, &err), ERR_INVALID);
+}
+
 Test(fence, none_is_none)
 {
     Kvd__V1__Fence *fence = (void *)1;
