@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/bom.h"
 #include "base/mem.h"
 #include "cli/files/file_replace.h"
 #include "cli/files/links.h"
@@ -139,6 +140,7 @@ int locked_dir_read(const char *dir, const char *name, struct buf *out, struct e
 
     if (fd >= 0) {
         rc = read_regular(fd, path, out, err);
+        bom_strip(out);
         close(fd);
     } else if (fd == -ENOENT) {
         rc = err_set(err, ERR_NOT_FOUND, "%s does not exist", path);

@@ -18,8 +18,8 @@ int locked_dir_create(const char *path, struct err *err);
 int locked_dir_open(struct locked_dir *dir, const char *path, struct err *err);
 void locked_dir_close(struct locked_dir *dir);
 
-/* Appends a regular file to `out`, without the lock. Returns ERR_NOT_FOUND if there is
- * none. */
+/* Reads a regular file into the empty `out`, without the lock, and strips a byte order
+ * mark. Returns ERR_NOT_FOUND if there is no file. */
 int locked_dir_read(const char *dir, const char *name, struct buf *out, struct err *err);
 
 /* Replaces a file durably, keeping its owner, group and mode. A new file has mode 0600

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bom.h"
+
 #define CHUNK_BYTES 4096
 
 /* Uses ctime, because a copy may preserve the modification time. */
@@ -58,7 +60,6 @@ static int read_all(int fd, const char *path, struct buf *out, struct err *err)
 
 int small_file_read(const char *path, struct buf *out, struct err *err)
 {
-    static const char bom[] = "\xef\xbb\xbf";
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     bool at_start = buf_len(out) == 0;
     struct stat st;
@@ -73,9 +74,8 @@ int small_file_read(const char *path, struct buf *out, struct err *err)
         rc = read_all(fd, path, out, err);
     }
     close(fd);
-    if (rc == 0 && at_start && buf_len(out) >= 3 &&
-        memcmp(buf_slice(out).ptr, bom, 3) == 0) {
-        buf_consume(out, 3);
+    if (rc == 0 && at_start) {
+        bom_strip(out);
     }
     return rc;
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env tests/tools/python
 """A directory from kvctl login --dir as a context, and as the source of a new login."""
 
+import codecs
 import json
 import os
 import pathlib
@@ -18,6 +19,11 @@ NEEDS = ["servers"]
 
 UNPRIVILEGED = (["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
                 if os.geteuid() == 0 else [])
+
+
+def add_byte_order_marks(*paths: pathlib.Path) -> None:
+    for path in paths:
+        path.write_bytes(codecs.BOM_UTF8 + path.read_bytes())
 
 
 class LoginDir(unittest.TestCase):
@@ -93,6 +99,15 @@ class LoginDir(unittest.TestCase):
         self.assertIn("not writable", self.kvctl("cert", "renew", code=1).stderr)
         self.assertEqual(files(self.dir), before)
 
+    def test_it_is_renewed_although_its_files_have_byte_order_marks(self) -> None:
+        shorten(self.owner, self.member)
+        add_byte_order_marks(*pathlib.Path(self.dir).iterdir(),
+                             pathlib.Path(self.owner.contexts_file))
+        expired = read(self.dir + "/client.crt")
+        self.assertEqual(self.owner.kvctl("put", "/app/key", "1").stderr, "")
+        self.assertNotEqual(read(self.dir + "/client.crt"), expired)
+        self.kvctl("cert", "renew")
+
     def test_it_does_not_return_to_a_replaced_cluster(self) -> None:
         backup, old = self.owner.dir + "/backup.db", self.owner.dir + "/old"
         self.cluster.kvctl("snapshot", "save", backup)
@@ -112,6 +127,8 @@ class LoginDir(unittest.TestCase):
         self.cluster.start_and_wait()
         self.assertIn("a recovery has replaced", self.kvctl(
             "put", "/app/key", "1", "--command-timeout=3s", code=2).stderr)
+        add_byte_order_marks(mark)
+        self.kvctl("put", "/app/key", "1", "--command-timeout=3s", code=2)
         self.owner.kvctl("login", self.cluster.invite("--user", "app"))
         self.kvctl("put", "/app/key", "1")
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env tests/tools/python
 """libkvd and the Go and Python packages read kvctl's files as tests/vectors says."""
 
+import codecs
 import json
 import pathlib
 import shlex
@@ -17,7 +18,8 @@ from tests.lib.fake_member import NEW_CLUSTER
 STAGE = 2
 NEEDS = ["servers"]
 
-FIELDS = {"name", "files", "kvctl", "kvctl-sees", "writes", "open", "sees", "expect", "except"}
+FIELDS = {"name", "files", "bom", "kvctl", "kvctl-sees", "writes", "open", "sees", "expect",
+          "except"}
 REPLACED = "a recovery has replaced"
 
 
@@ -38,6 +40,8 @@ class Vectors(ClientFiles):
             else:
                 text = content if isinstance(content, str) else json.dumps(content)
                 path.write_text(text, encoding="utf-8")
+        for name in vector.get("bom", ()):
+            (self.dir / name).write_bytes(codecs.BOM_UTF8 + (self.dir / name).read_bytes())
         self.claim(vector.get("kvctl-sees", NEW_CLUSTER))
         for line in vector.get("kvctl", ()):
             self.user.kvctl(*shlex.split(line))

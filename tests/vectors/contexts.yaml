@@ -60,7 +60,6 @@
   files: {contexts.json: "\uFEFF{\"contexts\": {\"x\": {\"endpoints\": \"$a\"}}}\r\n"}
   open: x
   expect: a
-  except: {Go: invalid}
 - name: a duplicate name
   files: {contexts.json: '{"contexts": {"x": {"endpoints": "$a"}, "x": {"endpoints": "$b"}}}'}
   open: x

@@ -24,6 +24,10 @@
   files: {login/renewal.json: "\uFEFF{\"endpoints\": \"https://$tls\"}\r\n"}
   open: $dir/login
   expect: tls as app
+- name: a byte order mark in the certificates and the key
+  bom: [login/ca.crt, login/client.crt, login/client.key]
+  open: $dir/login
+  expect: tls as app
 - name: no directory
   open: $dir/none
   expect: invalid

@@ -102,6 +102,11 @@
   sees: *old
   expect: replaced
   except: {C: tls as app}
+- name: a byte order mark
+  files: *stored
+  bom: [contexts.json-recoveries/app]
+  sees: *old
+  expect: replaced
 - name: an unknown field
   files: {contexts.json-recoveries/app: {<<: *record, new: [1]}}
   sees: *old

@@ -69,7 +69,7 @@ func contextsPath() (path string, named bool, err error) {
 
 // readContexts treats a missing or empty file as one without contexts.
 func readContexts(path string) (file contextsFile, err error) {
-	text, err := os.ReadFile(path)
+	text, err := readTextFile(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
 		return file, nil
 	} else if err != nil {
@@ -196,11 +196,11 @@ func (s storedContext) password() (string, error) {
 	if facts, err := os.Stat(s.PasswordFile); err == nil && !facts.Mode().IsRegular() {
 		return "", fmt.Errorf("the password file %s is not a regular file", s.PasswordFile)
 	}
-	text, err := os.ReadFile(s.PasswordFile)
+	text, err := readTextFile(s.PasswordFile)
 	if err != nil {
 		return "", err
 	}
-	line, rest, _ := strings.Cut(strings.TrimPrefix(string(text), "\uFEFF"), "\n")
+	line, rest, _ := strings.Cut(string(text), "\n")
 	if line = strings.TrimSuffix(line, "\r"); line == "" || strings.TrimSpace(rest) != "" {
 		return "", fmt.Errorf("the password file %s must contain exactly one line", s.PasswordFile)
 	}
@@ -214,7 +214,7 @@ func readRecovery(file string, configured []string) recovery {
 		Origin, Cluster, Rank, Revision int64
 		Endpoints                       string
 	}
-	text, err := os.ReadFile(file)
+	text, err := readTextFile(file)
 	if err != nil || json.Unmarshal(text, &mark) != nil {
 		return recovery{}
 	}

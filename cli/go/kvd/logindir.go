@@ -3,7 +3,6 @@ package kvd
 // A directory from "kvctl login --dir" as a context (cli/lib/login_dir.c).
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,14 +28,14 @@ func locateLoginDir(dir string) (contextLocation, error) {
 }
 
 func readLoginDir(dir string) (stored storedContext, err error) {
-	text, err := os.ReadFile(dir + "/renewal.json")
+	text, err := readTextFile(dir + "/renewal.json")
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return stored, fmt.Errorf("not a login directory: it has no renewal.json; create one with kvctl login TOKEN --dir %s", dir)
 	} else if err != nil {
 		return stored, fmt.Errorf("%w; the program's user needs access to the directory and its files", err)
 	}
 	var state struct{ Endpoints string }
-	if json.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), &state) != nil || state.Endpoints == "" {
+	if json.Unmarshal(text, &state) != nil || state.Endpoints == "" {
 		return stored, errors.New("renewal.json is damaged; run kvctl login again")
 	}
 	return storedContext{Endpoints: state.Endpoints, CA: dir + "/ca.crt", Cert: dir + "/client.crt", Key: dir + "/client.key"}, nil

@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"sync"
 
@@ -72,7 +71,7 @@ func (f *tlsFiles) readRoots() error {
 	if f.caFile == "" {
 		return nil
 	}
-	text, err := os.ReadFile(f.caFile)
+	text, err := readTextFile(f.caFile)
 	if err != nil {
 		return err
 	}
@@ -94,11 +93,20 @@ func isTruncated(text []byte) bool {
 	}
 }
 
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := readTextFile(certFile)
+	key, keyErr := readTextFile(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 func (f *tlsFiles) readOwn() error {
 	if f.certFile == "" {
 		return nil
 	}
-	own, err := tls.LoadX509KeyPair(f.certFile, f.keyFile)
+	own, err := readKeyPair(f.certFile, f.keyFile)
 	if err != nil {
 		return fmt.Errorf("%s and %s: %w", f.certFile, f.keyFile, err)
 	}

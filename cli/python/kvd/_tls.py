@@ -1,5 +1,6 @@
 """TLS files, and the cause of a failed handshake, which gRPC does not report."""
 
+import codecs
 import contextlib
 import os
 import pathlib
@@ -33,7 +34,8 @@ class Tls:
     def _read(self) -> list[Optional[bytes]]:
         """Outside a login directory, programs may rely on what newer versions of gRPC do: empty
         CAs select the default ones, and an empty key and certificate together mean none."""
-        ca, key, cert = (path.read_bytes() if path else None for path in self._paths)
+        ca, key, cert = (path.read_bytes().removeprefix(codecs.BOM_UTF8) if path else None
+                         for path in self._paths)
         if self._paths[0] and os.path.lexists(self._paths[0].parent / "renewal.json"):
             ca = _never_empty(ca)
         elif not key and not cert:
