@@ -9,7 +9,7 @@ PROCESSORS = len(os.sched_getaffinity(0))
 
 def avoid_lto():
     """Compiling the daemon a second time for LTO takes a minute, so the first two stages do not.
-    They keep using an LTO daemon that make or deploy/up has put in place."""
+    They keep using an LTO daemon that make has put in place."""
     placed, optimized = suites.path("build/kvd"), suites.path("build/lto/kvd")
     if not (all(map(os.path.exists, (placed, optimized))) and os.path.samefile(placed, optimized)):
         os.environ.setdefault("LTO", "0")
