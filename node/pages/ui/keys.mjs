@@ -103,6 +103,9 @@ export function keys(app) {
             await folders.onEvents(events);
             const isStale = (part) => events === null || events.some(({key}) => part.touches(key));
             await Promise.all(parts().map((part) => isStale(part) && part.read()));
+            if (events === null && query.trim() && !found?.done) {
+                await search(query); // it has failed
+            }
         },
         draw: () =>
             h(

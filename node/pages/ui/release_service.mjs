@@ -18,7 +18,7 @@ const STALE_MS = 120e3; // age at which a successful check no longer counts
 export const releaseLink = (prefix, id) =>
     h("a", {href: "#/releases/" + toPath(prefix + "/releases/" + id)}, nameOf(id));
 
-export const pointerBadge = (who) => badge("good", who === "" ? "live" : "@" + nameOf(who));
+export const pointerBadge = (who) => badge("plain", who === "" ? "current" : "@" + nameOf(who));
 
 export const brokenPointers = ({pointers}) => [...(pointers ?? [])].filter(([, id]) => !id);
 
@@ -31,7 +31,7 @@ export function drawNotices(service) {
     const why = store.stringOf(last.message);
     return [
         service.pointers === null &&
-            h("p", {class: "warn"}, "You do not have permission to see which release is live."),
+            h("p", {class: "warn"}, "You do not have permission to see which release is current."),
         brokenPointers(service).map(([who]) =>
             h("p", {class: "bad"}, nameOf("current" + (who && "@" + who)) + " names no release."),
         ),

@@ -38,7 +38,7 @@ function drawSummary(service) {
         {class: "card", "data-key": prefix, "aria-label": nameOf(prefix)},
         h("h2", {}, h("a", {href: path}, nameOf(prefix))),
         drawNotices(service),
-        pointers?.size === 0 && h("p", {class: "quiet"}, "No release is live."),
+        pointers?.size === 0 && h("p", {class: "quiet"}, "No release is current."),
         [...(pointers ?? [])].map(drawLive),
         drawTotals(hosts),
         drawHosts(bad.slice(0, FAILURES)),

@@ -123,5 +123,7 @@ export function users(app) {
         );
     }
 
-    return {title: "Users", read, again: read, everyMs: 30000, draw};
+    const onEvents = (events) => events === null && read();
+
+    return {title: "Users", read, onEvents, again: read, everyMs: 30000, draw};
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import {readFileSync} from "node:fs";
 
 import {configTests} from "./console_config.mjs";
+import {updateTests} from "./console_updates.mjs";
 
 const from = (name) => import("../../../../node/pages/ui/" + name + ".mjs");
 const {fromPath, fromText, nameOf, plain, sizeOf, spanOf, textOf, toPath} = await from("bytes");
@@ -663,7 +664,7 @@ tests["a deleted user may read nothing"] = () =>
     });
 
 let failed = 0;
-for (const [name, test] of Object.entries(Object.assign(tests, configTests))) {
+for (const [name, test] of Object.entries(Object.assign(tests, configTests, updateTests))) {
     try {
         await test();
         console.log("ok      " + name);
