@@ -1,5 +1,7 @@
 """Debian's Chromium in headless mode, for the console tests."""
 
+import atexit
+import functools
 import os
 import shutil
 import subprocess
@@ -8,6 +10,10 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 # The browser must contact only the members.
 FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
          "--disable-background-networking", "--disable-component-update", "--disable-sync")
+# These parts of the browser only cost CPU time.
+FLAGS += ("--disable-software-rasterizer", "--disable-extensions", "--disable-smooth-scrolling",
+          "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,"
+          "BackForwardCache,RenderDocument,InitialWebUI,SpareRendererForSitePerProcess")
 
 
 class Keys:
@@ -23,6 +29,7 @@ class Keys:
     ARROW_DOWN = "\ue015"
 
 
+@functools.cache
 def fetch():
     """Installs the browser if it is missing."""
     subprocess.run([os.path.join(ROOT, "deploy/deps"), "browser"], check=True)
@@ -39,6 +46,7 @@ def import_identity(home, p12_file, ca_file):
 
 def start(width=1300, height=900, home=None):
     """With a home directory, the browser presents the certificate that was imported there."""
+    fetch()
     from selenium import webdriver  # pylint: disable=import-outside-toplevel
     from selenium.webdriver.chrome.service import Service
 
@@ -54,6 +62,14 @@ def start(width=1300, height=900, home=None):
     service = Service(shutil.which("chromedriver"), env=home and dict(os.environ, HOME=home))
     browser = webdriver.Chrome(service=service, options=options)
     resize(browser, width, height)
+    return browser
+
+
+@functools.cache
+def shared():
+    """One browser for the whole process, because a start costs more than most tests."""
+    browser = start()
+    atexit.register(browser.quit)
     return browser
 
 

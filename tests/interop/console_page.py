@@ -6,25 +6,39 @@ import unittest
 from tests.harness.cluster import eventually
 from tests.interop import browser
 
-SECONDS = 30
+SECONDS = 60
+PAUSE = 0.15  # between two looks at the page, each of which occupies four processes
 # Errors from the console's own requests, or from an unreachable member.
 HARMLESS = ("net::ERR_CONNECTION_REFUSED", "net::ERR_CONNECTION_RESET", "net::ERR_INCOMPLETE",
             "net::ERR_EMPTY_RESPONSE", "net::ERR_SOCKET_NOT_CONNECTED")
 
-fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches a browser")
+long_only = unittest.skipUnless(os.environ.get("LONG"), "for make interop: takes much CPU time")
 
 
 class Page:
     """The visible content of the console, and user actions on it."""
 
-    def __init__(self, **size):
-        self.browser = browser.start(**size)
+    def __init__(self, width=1300, height=900, home=None):
+        """Opens a tab. Only one page of the shared browser can be in use at a time."""
+        self.has_own_browser = home is not None
+        self.browser = browser.start(home=home) if home else browser.shared()
+        self.browser.get_log("browser")  # discards the errors of earlier tabs
+        self.browser.switch_to.new_window("tab")
+        browser.resize(self.browser, width, height)
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        self.browser.quit()
+        if self.has_own_browser:
+            self.browser.quit()
+        else:
+            self.browser.close()
+            self.browser.switch_to.window(self.browser.window_handles[0])
+
+    def inject(self, script):
+        """Runs the script before each document that is loaded later."""
+        self.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": script})
 
     def open(self, member, path=""):
         self.browser.get("%s/ui/#/%s" % (member.client_url, path))
@@ -39,12 +53,17 @@ class Page:
             return all(one in text for one in texts)
 
         try:
-            eventually("the page shows %s" % (texts,), has_all, seconds)
+            eventually("the page shows %s" % (texts,), has_all, seconds, PAUSE)
         except AssertionError as error:
             raise AssertionError("%s; it shows: %s" % (error, self.text())) from None
 
     def misses(self, text, of="body"):
-        eventually("%s is gone from %s" % (text, of), lambda: text not in self.text(of), SECONDS)
+        eventually("%s is gone from %s" % (text, of), lambda: text not in self.text(of), SECONDS,
+                   PAUSE)
+
+    def has_no_notice(self):
+        """On a busy machine, the page may report a slow read for a while."""
+        eventually("no notice is shown", lambda: self.text("#notice") == "", SECONDS, PAUSE)
 
     def press(self, *keys):
         """Sends keys to the focused element."""

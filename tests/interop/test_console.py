@@ -17,17 +17,16 @@ from tests.harness.relay import Relay
 from tests.harness.rest import Rest, b64
 from tests.interop import browser
 from tests.interop.browser import Keys
-from tests.interop.console_page import SECONDS, Page, fetches
+from tests.interop.console_page import PAUSE, SECONDS, Page, long_only
 
 STAGE = 2
-NEEDS = ["servers"]
+NEEDS = ["servers", "browser"]
 
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
 MANUAL = pathlib.Path(browser.ROOT, "docs", "console.md")
 MANY = 12000
 
 
-@fetches
 class Console(unittest.TestCase):
     @classmethod
     def age(cls):
@@ -35,7 +34,6 @@ class Console(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        browser.fetch()
         cls.cluster = Cluster("browser-" + cls.__name__, options={"--bcrypt-cost": "4"})
         cls.addClassCleanup(cls.cluster.close)
         cls.cluster.start_and_wait()
@@ -56,8 +54,7 @@ class Console(unittest.TestCase):
         client.put(b"/shop/mode.json", b'{\n "mode": "open",\n "limit": 10\n}')
 
     def setUp(self):
-        self.page = Page()
-        self.addCleanup(self.page.browser.quit)
+        self.page = self.enterContext(Page())
         self.addCleanup(lambda: self.assertEqual(self.page.browser_errors(), []))
 
     def test_overview_shows_the_leader_and_missing_members(self):
@@ -88,11 +85,13 @@ class Console(unittest.TestCase):
     def test_old_keys_and_locks_are_shown(self):
         self.page.open(self.member, "keys//old/kept")
         self.page.sees("value of kept")
+        breadcrumb = self.page.browser.find_element("css selector", "h1 a")
+        self.assertEqual(breadcrumb.value_of_css_property("text-decoration-line"), "underline")
         self.page.open(self.member, "keys//old/edited")
         self.page.sees("before the edit", "after the edit")
         self.page.open(self.member, "locks")
         self.page.sees("/old-lock")
-        self.assertEqual(self.page.text("#notice"), "")
+        self.page.has_no_notice()
 
     def test_the_tree_is_walked_by_keyboard(self):
         self.page.open(self.member, "keys")
@@ -155,7 +154,8 @@ class Console(unittest.TestCase):
             "release": "v0", "wanted": "v1", "state": "refused",
             "why": "unknown directive <b>"}).encode())
         self.page.open(self.member, "releases")
-        self.page.sees("port 443", "live", "refused v1", "unknown directive <b>")
+        self.page.sees("port 443", "current v1", "refused v1", "unknown directive <b>")
+        self.assertEqual(self.page.count("main .badge.good"), 0)
         self.page.open(self.member, "releases//app")
         self.page.sees("crashed on 1 host")
         self.page.open(self.member, "releases//app/releases/v1")
@@ -180,12 +180,14 @@ class Console(unittest.TestCase):
         self.page.misses("This member has not responded")
 
 
+@long_only
 class Compacted(Console):
     @classmethod
     def age(cls):
         cls.member.client.compact(cls.member.client.status().header.revision)
 
 
+@long_only
 class Restored(Console):
     @classmethod
     def age(cls):
@@ -202,15 +204,9 @@ class Restored(Console):
         cls.member = cls.cluster.followers()[0]
 
 
-@fetches
 class Health(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        browser.fetch()
-
     def setUp(self):
-        self.page = Page()
-        self.addCleanup(self.page.browser.quit)
+        self.page = self.enterContext(Page())
 
     def test_a_hanging_member_is_not_shown_as_healthy(self):
         metrics = "http://127.0.0.1:%d" % ports.take()
@@ -236,7 +232,8 @@ class Health(unittest.TestCase):
             member.pause()
             self.page.open(member, "keys//key")
             eventually("its requests have timed out",
-                       lambda: re.search(r"updated (1[4-9]|[2-9]\d) s", self.page.text("#age")))
+                       lambda: re.search(r"updated (1[4-9]|[2-9]\d) s", self.page.text("#age")),
+                       SECONDS, PAUSE)
             member.resume()
             self.page.sees("its value")
 
@@ -268,7 +265,7 @@ class Health(unittest.TestCase):
                 "document.querySelector('.versions li:last-child button').click()")
             eventually("one version is left", lambda: self.page.count(".versions li") == 1)
             self.page.sees("value 4")
-            self.assertEqual(self.page.text("#notice"), "")
+            self.page.has_no_notice()
 
     def test_the_certificates_and_backups_of_other_members_are_shown(self):
         with Cluster("console-vitals") as cluster:
@@ -291,6 +288,59 @@ class Health(unittest.TestCase):
             self.page.sees("m2 has been unreachable", "m2\tnot reported")
 
 
+# While window.fault is set, the responses with a key's history fail or are held back.
+FAULTY = """
+    const realFetch = fetch;
+    window.fetch = async (url, options) => {
+        const reply = await realFetch(url, options);
+        if (!url.endsWith("history/changes")) {
+            return reply;
+        }
+        const text = await reply.text();
+        while (window.fault === "hold") {
+            window.isHeld = true;
+            await new Promise((resolve) => setTimeout(resolve, 100));
+        }
+        if (window.fault === "fail") {
+            return new Response('{"message": "injected failure"}', {status: 503});
+        }
+        return new Response(text);
+    };
+"""
+
+
+class FaultyReads(unittest.TestCase):
+    def setUp(self):
+        cluster = self.enterContext(Cluster("console-reads", size=1))
+        self.member = cluster.start_and_wait().members[0]
+        self.member.client.put(b"/key", b"first value")
+        self.page = self.enterContext(Page())
+        self.page.inject(FAULTY)
+        self.script = self.page.browser.execute_script
+
+    def test_a_failure_is_shown_until_the_key_was_read_again(self):
+        self.page.open(self.member, "keys//key")
+        self.page.sees("first value")
+        self.script("window.fault = 'fail'")
+        self.member.client.put(b"/key", b"second value")
+        self.page.sees("injected failure")
+        self.member.client.put(b"/other", b"")
+        self.page.sees("/other", "injected failure")
+        self.script("window.fault = null")
+        self.page.sees("second value")
+        self.page.has_no_notice()
+
+    def test_a_change_during_a_slow_first_read_is_not_missed(self):
+        self.page.inject("window.fault = 'hold'")
+        self.page.open(self.member, "keys//key")
+        eventually("the key was read", lambda: self.script("return window.isHeld"), SECONDS, PAUSE)
+        self.member.client.put(b"/key", b"second value")
+        self.page.sees("Still reading")
+        self.script("window.fault = null")
+        self.page.sees("second value")
+        self.page.has_no_notice()
+
+
 # Counts the API requests, and stops the clock so that no periodic refresh is among them.
 COUNTING = """
     window.calls = 0;
@@ -304,13 +354,12 @@ BUDGET = 50
 BIG = "/svc/web"  # sorts last
 
 
-@fetches
+@long_only
 class Fleet(unittest.TestCase):
     """At the sizes of a large installation, the console agrees with kvctl -w json."""
 
     @classmethod
     def setUpClass(cls):
-        browser.fetch()
         cls.cluster = Cluster("console-fleet", size=1)
         cls.addClassCleanup(cls.cluster.close)
         cls.member = cls.cluster.start_and_wait().members[0]
@@ -336,10 +385,8 @@ class Fleet(unittest.TestCase):
                    *more)
 
     def setUp(self):
-        self.page = Page()
-        self.addCleanup(self.page.browser.quit)
-        self.page.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument",
-                                          {"source": COUNTING})
+        self.page = self.enterContext(Page())
+        self.page.inject(COUNTING)
 
     def report_hosts(self):
         """The last 50 hosts fail, 10 lag and 5 have no lease. Returns the lease of the others."""
@@ -461,10 +508,8 @@ class Fleet(unittest.TestCase):
         self.page.sees("Release v1 does not exist or was deleted")
 
 
-@fetches
 class Users(unittest.TestCase):
     def test_users_see_only_what_they_may_currently_read(self):
-        browser.fetch()
         with Cluster("console-users", size=1, options={"--bcrypt-cost": "4"}) as cluster, \
                 Page() as page, Rest(cluster.start_and_wait().members[0]) as rest:
             member = cluster.members[0]
@@ -506,7 +551,6 @@ class Users(unittest.TestCase):
             self.assertNotIn("/app/", page.text())
 
     def test_a_member_asks_for_a_password_despite_a_certificate(self):
-        browser.fetch()
         set_password, convert = map(str.split, re.findall(
             r"`((?:kvctl user passwd|openssl) .*?)`", MANUAL.read_text(encoding="utf-8")))
         with AppCluster("console-managed", size=1) as cluster:
@@ -526,10 +570,8 @@ class Users(unittest.TestCase):
                 page.sees("fast")
 
 
-@fetches
 class ThroughKvctl(unittest.TestCase):
     def start(self, size):
-        browser.fetch()
         self.cluster = self.enterContext(AppCluster("console-kvctl", size=size)).start_and_wait()
         self.cluster.kvctl("put", "/app/mode", "fast")
         self.cluster.kvctl("put", "/secret/b", "hidden")
@@ -596,7 +638,7 @@ class ThroughKvctl(unittest.TestCase):
             self.cluster.start_and_wait()
             self.cluster.kvctl("put", "/app/after", "1")
             page.sees("3 of 3 members", "/app/mode", "/app/after")
-            eventually("no problem is shown", lambda: page.text("#notice") == "")
+            page.has_no_notice()
 
 
 if __name__ == "__main__":

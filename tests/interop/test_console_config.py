@@ -13,22 +13,19 @@ from tests.harness.client import op_put
 from tests.harness.cluster import eventually
 from tests.harness.kvctl import KVCTL
 from tests.harness.local_console import LocalConsole, limited_user, publish
-from tests.interop import browser
 from tests.interop.browser import Keys
-from tests.interop.console_page import Page, fetches
+from tests.interop.console_page import Page, long_only
 
 STAGE = 2
-NEEDS = ["servers"]
+NEEDS = ["servers", "browser"]
 
 END = Keys.CONTROL + Keys.END
 COMPARE = "Compare with the current value"
 
 
-@fetches
 class Case(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        browser.fetch()
         cls.cluster = cls.enterClassContext(AppCluster("console-" + cls.__name__, size=1))
         cls.member = cls.cluster.start_and_wait().members[0]
         cls.client = cls.member.client
@@ -37,7 +34,11 @@ class Case(unittest.TestCase):
         cls.page = cls.enterClassContext(Page())
 
     def setUp(self):
-        self.connect(self.console)
+        """The Overview discards the previous view, at a fraction of the cost of a reload."""
+        if self.page.browser.current_url.startswith(self.console.client_url + "/"):
+            self.open("", "1 of 1 member")
+        else:
+            self.connect(self.console)
 
     def tearDown(self):
         errors = [one for one in self.page.browser_errors() if "Failed to load resource" not in one]
@@ -92,6 +93,7 @@ class Editing(Case):
                 self.edit(key, old, *keys)
                 self.save(key, new)
 
+    @long_only
     def test_changes_at_the_end_of_large_values_are_shown(self):
         for key, value in (("/app/line", b"x," * 500000), ("/app/lines", b"some text\n" * 100000)):
             self.edit(key, value, END, "!")
@@ -158,6 +160,7 @@ class Editing(Case):
     def test_a_key_with_html_is_created_and_deleted_by_keyboard_alone(self):
         html = "<img src=x onerror=document.title=1>"
         self.client.put(b"/app/any", b"")
+        self.connect(self.console)  # resets the focus
         self.page.tab_and_enter("Keys", "/app/")
         self.page.misses("All keys")
         self.page.tab_and_enter("New key")
@@ -237,6 +240,7 @@ class Showing(Case):
         self.page.click("Recent changes")
         self.page.sees("2 changes")
 
+    @long_only
     def test_a_directory_with_100000_keys_is_paged(self):
         self.page.browser.get("about:blank")
         for start in range(0, 100000, 125):
@@ -285,6 +289,12 @@ class Showing(Case):
         self.assertNotIn("Healthy", self.page.text())
         self.alice.kvctl("release", "rollback", "/app/svc", "r2")
         self.page.misses("is failing on")
+
+    def test_the_header_names_the_user_the_cluster_and_the_mode(self):
+        start = "user alice context alice at %s " % self.member.client_url
+        self.page.sees(start + "editing")
+        self.connect(self.enterContext(LocalConsole(self.alice.environment)))
+        self.page.sees(start + "read-only; to edit: kvctl console --edit")
 
     def test_only_root_sees_users(self):
         self.open("users", "Only users with the root role")
