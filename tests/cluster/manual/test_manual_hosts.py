@@ -100,6 +100,9 @@ class Hosts(manual.PageTest):
         self.background[-1].wait_line("reloaded port = 8080", SECONDS)
         self.wait_verdict("app", "applied")
         self.stop()
+        self.follow("hosts.md", "Applications that watch their files")
+        self.wait_verdict("app", "applied")
+        self.stop()
 
     def reject_releases(self):
         self.follow("hosts.md", "Validate a configuration before it is applied",
