@@ -577,12 +577,12 @@ class Disruptions(Case):
         first, first_prints = self.start_example("worker", "first")
         first_prints("leading")
         _, second_prints = self.start_example("worker", "second")
-        _, config_prints = self.start_example("config")
         _, registry_prints = self.start_example("registry", "a", "a:1")
         registry_prints("a:1\n")
-        config_prints("[]")
         client, choice, model, expected = self.client(), random.Random(SEED), {}, []
         watch, view = client.watch("m/", prefix=True), client.view("m/")
+        client.put("/app/settings", "0")
+        settings = client.settings("/app/settings", int)
 
         def change():
             for _ in range(15):
@@ -599,8 +599,8 @@ class Disruptions(Case):
         change()
         members[0].pause()
         change()
-        client.put("/app/config/a", "1")
-        config_prints("[(b'/app/config/a', b'1')]")
+        client.put("/app/settings", "1")
+        self.await_item(settings, 1)
         client.put("/app/services/web/b", "b:1")
         registry_prints("a:1 b:1\n")
         first.send_signal(signal.SIGINT)
@@ -608,8 +608,8 @@ class Disruptions(Case):
         members[0].resume()
         members[1].isolate()
         change()
-        client.put("/app/config/a", "2")
-        config_prints("[(b'/app/config/a', b'2')]")
+        client.put("/app/settings", "2")
+        self.await_item(settings, 2)
         client.delete("/app/services/web/b")
         registry_prints("a:1\n")
         revision = client.put("/app/last-run", "")

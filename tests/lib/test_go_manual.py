@@ -75,7 +75,7 @@ def examples(heading: str) -> list[str]:
 
 
 PROGRAMS = {"worker": examples("Leader-elected worker")[0],
-            "config": examples("Live configuration")[0],
+            "view": examples("Live views")[0],
             "registry": examples("Service registry")[0]}
 
 
@@ -157,8 +157,8 @@ class Manual(unittest.TestCase):
         wait("the first worker leads", lambda: works(b"first"))
         self.start("worker", "second")
         registry = self.start("registry", "web-1")
-        self.start("config", "/app/services/")
-        wait("the service is found", lambda: self.has_printed("config", "web-1"))
+        self.start("view", "/app/services/")
+        wait("the service is found", lambda: self.has_printed("view", "web-1"))
         wait("the second worker waits", lambda: store.prefix(b"/app/worker/").count == 2)
         registered = store.get(b"/app/services/web-1")
 
@@ -167,7 +167,7 @@ class Manual(unittest.TestCase):
         store.put(b"/app/services/web-2", b"up")
         store.delete(b"/app/done-by")
         wait("the first worker continues", lambda: works(b"first"))
-        wait("the change is printed", lambda: self.has_printed("config", "web-2"))
+        wait("the change is printed", lambda: self.has_printed("view", "web-2"))
         self.assertEqual(store.get(b"/app/services/web-1"), registered)
         first.kill()
         workers = store.prefix(b"/app/worker/").kvs
