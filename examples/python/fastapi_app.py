@@ -6,13 +6,23 @@ fenced write.
 
 import asyncio
 import contextlib
+import json
 import logging
 import os
 from typing import AsyncIterator
 
 from fastapi import FastAPI, Request, Response
+from pydantic import BaseModel
 
 import kvd
+
+
+class Config(BaseModel):
+    greeting: str
+
+
+def parse(document: bytes) -> Config:
+    return Config(**json.loads(document))  # since pydantic 2: Config.model_validate_json
 
 
 async def work(leader: kvd.aio.Leadership) -> None:
@@ -32,8 +42,9 @@ async def schedule(client: kvd.aio.Client) -> None:
 
 @contextlib.asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with kvd.aio.Client.from_context() as client, client.view("/app/config/") as view:
-        app.state.client, app.state.settings = client, view
+    async with (kvd.aio.Client.from_context() as client,
+                client.settings("/app/settings.json", parse, cache="settings.cache") as settings):
+        app.state.client, app.state.settings = client, settings
         scheduler = asyncio.create_task(schedule(client))
         yield
         scheduler.cancel()  # a leader resigns, so that its successor need not wait for the TTL
@@ -46,8 +57,8 @@ app.router.lifespan_context = lifespan  # since FastAPI 0.93: FastAPI(lifespan=l
 
 @app.get("/")
 async def greet() -> Response:
-    greeting = app.state.settings.get("/app/config/greeting")  # from memory
-    return Response(greeting.value if greeting else "hello", media_type="text/plain",
+    config = app.state.settings.current  # from memory
+    return Response(config.greeting, media_type="text/plain",
                     headers={"X-Worker": str(os.getpid())})
 
 

@@ -5,6 +5,7 @@ that runs in one worker of all hosts, and a fenced write.
 """
 
 import contextlib
+import json
 import logging
 import os
 import threading
@@ -18,9 +19,16 @@ threads = 4
 
 # The master process may create the client, but only the workers may make calls.
 client = kvd.Client.from_context(timeout=15)
-settings: kvd.View | None = None
+settings: kvd.Settings[str] | None = None
 scheduler: threading.Thread | None = None
 stopping = threading.Event()
+
+
+def parse(document: bytes) -> str:
+    greeting = json.loads(document)["greeting"]
+    if not isinstance(greeting, str):
+        raise ValueError("the greeting must be a string")
+    return greeting
 
 
 def app(request: dict[str, Any], start_response: Callable[..., object]) -> list[bytes]:
@@ -32,8 +40,8 @@ def app(request: dict[str, Any], start_response: Callable[..., object]) -> list[
             lock.put("/app/result", value)  # fenced
             status, body = "200 OK", b"written"
     else:
-        greeting = settings.get("/app/config/greeting") if settings else None  # from memory
-        status, body = "200 OK", greeting.value if greeting else b"hello"
+        assert settings  # post_worker_init has opened them
+        status, body = "200 OK", settings.current.encode()  # from memory
     start_response(status, [("Content-Type", "text/plain"), ("X-Worker", str(os.getpid()))])
     return [body]
 
@@ -54,10 +62,13 @@ def schedule() -> None:
 
 def post_worker_init(worker: Any) -> None:
     global settings, scheduler
-    while settings is None:  # an exception here would stop gunicorn with all its workers
+    while settings is None and worker.alive:
         worker.notify()
-        with contextlib.suppress(kvd.Unavailable):
-            settings = client.view("/app/config/")
+        try:
+            settings = client.settings("/app/settings.json", parse, cache="settings.cache")
+        except kvd.Error as error:  # or else gunicorn would stop with all its workers
+            logging.warning("waiting for the settings: %s", error)
+            stopping.wait(1)
     scheduler = threading.Thread(target=schedule, daemon=True)
     scheduler.start()
 

@@ -16,7 +16,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     @classmethod
     def load(cls) -> None:
-        """Opens the file by its path each time, because a release replaces the directory."""
+        """Opens the file by its path each time, because a release replaces the file."""
         config = json.loads(pathlib.Path(sys.argv[1], "app.json").read_bytes())
         if not isinstance(config, dict) or not isinstance(config.get("greeting"), str):
             raise ValueError('app.json needs the string "greeting"')
@@ -50,7 +50,7 @@ def main() -> None:
     if len(sys.argv) != 3:
         sys.exit("usage: app.py DIR PORT")
     with http.server.HTTPServer(("127.0.0.1", int(sys.argv[2])), Handler) as server:
-        with contextlib.suppress(FileNotFoundError):  # the sidecar has not written it yet
+        with contextlib.suppress(FileNotFoundError, ValueError):  # there is no good release yet
             Handler.load()
         server.serve_forever()
 

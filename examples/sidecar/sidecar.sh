@@ -8,5 +8,6 @@ dir=${1:?usage: sidecar.sh DIR PORT}
 port=${2:?usage: sidecar.sh DIR PORT}
 shift 2
 
-exec kvctl reload --prefix /app --into "$dir" --each "$@" -- \
-    curl -fsS --retry 10 --retry-connrefused -X POST "http://127.0.0.1:$port/-/reload"
+# Retries would delay a revert. kvctl repeats the command until a starting application answers.
+exec kvctl reload --prefix /app --into "$dir" --in-place --each "$@" -- \
+    curl -fsS --max-time 60 -X POST "http://127.0.0.1:$port/-/reload"

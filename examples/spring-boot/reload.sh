@@ -8,4 +8,4 @@ port=${2:?usage: reload.sh DIR PORT}
 shift 2
 
 exec kvctl reload --prefix /app --into "$dir" --each "$@" -- \
-    curl -fsS --retry 10 --retry-connrefused -X POST "http://127.0.0.1:$port/actuator/refresh"
+    curl -fsS --max-time 60 -X POST "http://127.0.0.1:$port/actuator/refresh"

@@ -12,7 +12,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import textwrap
@@ -20,12 +19,13 @@ import unittest
 from typing import Callable, TypeVar
 
 from tests.harness import kvctl, ports, report
+from tests.harness.app_cluster import AppCluster, login_files
 from tests.harness.cluster import ROOT, WRAPPER, Cluster, Member, environment, eventually
 from tests.harness.process import Running
+from tests.harness.spring_boot import build_spring_boot
 import kvd
 
 SECONDS = 120
-BUILD_SECONDS = 900
 TTL_SECONDS = 10  # of the examples' locks
 EXAMPLES = os.path.join(ROOT, "examples")
 
@@ -55,32 +55,25 @@ def kill_with_workers(running: Running) -> None:
     running.stop()
 
 
-def build_spring_boot(name: str, *options: str) -> str:
-    """Builds a copy of the sources, and returns the path of the jar."""
-    folder = os.path.join(ROOT, "build", "examples", name)
-    shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(os.path.join(EXAMPLES, "spring-boot"), folder,
-                    ignore=shutil.ignore_patterns("target"))
-    subprocess.run(["mvn", "-q", "-B", "package", *options], cwd=folder, check=True,
-                   timeout=BUILD_SECONDS)
-    return os.path.join(folder, "target", "app.jar")
-
-
 class Case(unittest.TestCase):
+    kind: type[Cluster] = Cluster
+
     def setUp(self) -> None:
-        self.cluster = Cluster("frameworks-" + self.id().split(".", 1)[1])
+        self.cluster = self.kind("frameworks-" + self.id().split(".", 1)[1])
         self.addCleanup(self.cluster.close)
         self.members = self.cluster.start_and_wait().members
         # A client starts with the first endpoint, so the first kill also breaks its connection.
         ordered = [self.cluster.leader(), *self.cluster.followers()]
         self.endpoints = ",".join(member.client_url for member in ordered)
-        self.client = kvd.Client(self.endpoints, timeout=SECONDS)
+        self.client = kvd.Client(self.endpoints, timeout=SECONDS, **login_files(self.cluster))
         self.addCleanup(self.client.close)
 
     def start(self, *command: str, **variables: str) -> Running:
         """Starts a program. Its output is saved beside the members' logs."""
-        running = Running([*WRAPPER, *command], stderr=subprocess.STDOUT,
-                          env=dict(environment(), ENDPOINTS=self.endpoints, **variables))
+        if files := login_files(self.cluster):
+            variables["KVCTL_CONTEXT"] = os.path.dirname(files["cert_file"])
+        running = Running([*WRAPPER, "env", "-C", self.cluster.folder, *command],
+                          stderr=subprocess.STDOUT, env=dict(environment(), **variables))
 
         def stop() -> None:
             kill_with_workers(running)
@@ -110,7 +103,7 @@ class WebApplication(Case):
 
     port: int
     workers: int
-    lock, result = "jobs", "/result"
+    lock, result = "/app/jobs", "/app/result"
 
     def publish(self, greeting: str) -> None:
         raise NotImplementedError
@@ -189,11 +182,14 @@ class WebApplication(Case):
 
 class PythonApplication(WebApplication):
     workers = 3
-    lock, result = "/app/jobs", "/app/result"
 
     @classmethod
     def setUpClass(cls) -> None:
         subprocess.run([os.path.join(ROOT, "deploy/deps"), "frameworks"], check=True)
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.publish("hello")
 
     def start_python(self, *arguments: str) -> Running:
         return self.start_with_context("/usr/bin/python3", "-m", *arguments)
@@ -209,7 +205,7 @@ class PythonApplication(WebApplication):
         return self.start(*command, PYTHONPATH=path, KVCTL_CONTEXTS_FILE=contexts)
 
     def publish(self, greeting: str) -> None:
-        self.client.put("/app/config/greeting", greeting)
+        self.client.put("/app/settings.json", json.dumps({"greeting": greeting}))
 
     def check_job(self) -> None:
         """One worker runs the job until it exits or is paused, and then exactly one other."""
@@ -262,10 +258,11 @@ class Gunicorn(PythonApplication):
     def test_one_worker_runs_the_job(self) -> None:
         self.check_job()
 
-    def test_a_worker_that_is_forked_during_an_outage_waits_for_the_cluster(self) -> None:
+    def test_a_worker_that_is_forked_during_an_outage_without_a_cache_waits(self) -> None:
         before = self.change_greeting("before")
         for member in self.members:
             member.kill()
+        os.remove(os.path.join(self.cluster.folder, "settings.cache"))
         os.kill(min(before), signal.SIGKILL)
         with self.assertRaises(subprocess.TimeoutExpired):
             self.server.process.wait(20)  # longer than the timeout of the example's client
@@ -329,9 +326,9 @@ class Celery(PythonApplication):
 class Uwsgi(PythonApplication):
     def test_workers_and_their_replacements_connect_after_the_master_has_read_a_key(self) -> None:
         self.write_module("site_app", """
-            import os, kvd
+            import json, os, kvd
             with kvd.Client.from_context() as first:
-                greeting = first.get("/app/config/greeting").value
+                greeting = json.loads(first.get("/app/settings.json").value)["greeting"].encode()
             client = kvd.Client.from_context()
 
             def application(request, start_response):
@@ -340,7 +337,6 @@ class Uwsgi(PythonApplication):
                 start_response("200 OK", [("X-Worker", str(os.getpid()))])
                 return [greeting]
         """)
-        self.publish("hello")
         self.port = ports.take()
         self.start_with_context("uwsgi_python3", "--master", "--enable-threads", "--processes",
                                 str(self.workers), "--module", "site_app", "--http-socket",
@@ -352,6 +348,7 @@ class Uwsgi(PythonApplication):
 
 
 class SpringBoot(WebApplication):
+    kind = AppCluster
     workers = 1
 
     def publish(self, greeting: str) -> None:
@@ -368,13 +365,14 @@ class SpringBoot(WebApplication):
         self.publish("first")
         self.start(os.path.join(EXAMPLES, "spring-boot", "reload.sh"),
                    os.path.join(self.cluster.folder, "conf"), str(self.port),
-                   KVCTL_ENDPOINTS=self.endpoints,
                    PATH=os.path.dirname(kvctl.KVCTL) + ":" + os.environ["PATH"])
         self.await_greeting("first")
         self.check_configuration_and_fencing()
 
 
 class ShedLock(Case):
+    kind = AppCluster
+
     def test_one_instance_at_a_time_runs_the_job(self) -> None:
         jar = build_spring_boot("shedlock", "-Pshedlock")
         instances = [self.start_java(jar, ports.take()) for _ in range(2)]

@@ -17,7 +17,8 @@ static int accept_release(void *owner, const struct kvd_files *files,
     struct kvd_bytes server = kvd_files_get(files, "server.ini");
 
     (void)owner;
-    if (server.ptr == NULL || strncmp(server.ptr, "port=", 5) != 0) {
+    if (server.ptr == NULL || strncmp(server.ptr, "port=", 5) != 0 ||
+        atoi((const char *)server.ptr + 5) <= 0) {
         snprintf(why->text, sizeof(why->text), "there is no port in server.ini");
         return -1;
     }

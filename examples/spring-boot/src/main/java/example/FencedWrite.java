@@ -15,11 +15,11 @@ import org.springframework.http.ResponseEntity;
 import org.springframework.web.bind.annotation.PutMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** Writes /result only while it holds the lock "jobs". After an exception the outcome is unknown. */
+/** Writes /app/result only under the lock /app/jobs. After an exception the outcome is unknown. */
 @RestController
 class FencedWrite {
-    private static final ByteSequence LOCK = ByteSequence.from("jobs", UTF_8);
-    private static final ByteSequence KEY = ByteSequence.from("/result", UTF_8);
+    private static final ByteSequence LOCK = ByteSequence.from("/app/jobs", UTF_8);
+    private static final ByteSequence KEY = ByteSequence.from("/app/result", UTF_8);
     private static final long TTL_SECONDS = 10;
     private static final long TIMEOUT_SECONDS = 15; // jetcd's calls have no timeout of their own
 
