@@ -46,7 +46,8 @@ func main() {
 	}
 	changed, notified := settings.Changed(), settings.Current().Port
 	for last := ""; ; {
-		if state := fmt.Sprintln(settings.Current().Port, notified, describe(settings.Err())); state != last {
+		state := fmt.Sprintln(settings.Current().Port, notified, describe(settings.Err()))
+		if state != last {
 			last = state
 			fmt.Print(state)
 		}

@@ -4,6 +4,7 @@ key. SEED chooses the random writes."""
 
 import asyncio
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import shutil
 import signal
 import sys
 import unittest
+from typing import Iterator
 
 from tests.harness import kvctl, report
 from tests.harness.app_cluster import AppCluster, login_files
@@ -76,6 +78,16 @@ class Settings(unittest.TestCase):
             return True
 
         eventually(pattern, shown, SECONDS)
+
+    @contextlib.contextmanager
+    def disconnected(self) -> Iterator[None]:
+        for app in self.apps:
+            app.signal(signal.SIGSTOP)
+        self.member.kill()
+        self.cluster.start_and_wait()
+        yield
+        for app in self.apps:
+            app.signal(signal.SIGCONT)
 
     def test_the_application_has_the_last_valid_document(self) -> None:
         self.start_cluster()
@@ -156,22 +168,21 @@ class Settings(unittest.TestCase):
         self.expect("2 2 ok", logged="cannot write the cache")
         self.assertTrue(all(cache.is_fifo() for cache in self.caches))
 
-    def test_they_continue_after_a_compaction_and_a_restore(self) -> None:
+    def test_they_continue_after_a_disconnection_a_compaction_and_a_restore(self) -> None:
         self.start_cluster()
         self.put(1)
         backup = self.cluster.folder + "/backup"
         self.cluster.kvctl("snapshot", "save", backup)
         self.restart()
         self.expect("1 1 ok")
-        for app in self.apps:
-            app.signal(signal.SIGSTOP)
-        self.member.kill()
-        self.cluster.start_and_wait()
-        self.put(2)
-        self.cluster.kvctl("compaction", str(self.put(3)))
-        for app in self.apps:
-            app.signal(signal.SIGCONT)
-        self.expect("3 3 ok")
+        with self.disconnected():  # both changes then arrive in one response
+            self.put(2)
+            self.put("x")
+        self.expect("2 2 invalid")
+        with self.disconnected():
+            self.put(3)
+            self.cluster.kvctl("compaction", str(self.put(4)))
+        self.expect("4 4 ok")
         self.cluster.restore(backup)
         self.expect("1 1 ok")
 
