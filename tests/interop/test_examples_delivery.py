@@ -18,6 +18,7 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 import unittest
 from typing import Callable
 
@@ -264,7 +265,10 @@ class Manual(Case):
 @unittest.skipUnless(os.environ.get("LONG"), "only with make interop")
 class Libraries(Case):
     def test_watchers_and_pydantic(self) -> None:
-        self.build("go", "build", "-o", BUILT, ".", cwd=SOURCES + "/viper")
+        module = self.enterContext(tempfile.TemporaryDirectory())
+        self.build("go", "mod", "init", "viper", cwd=module)
+        self.build("go", "get", "github.com/spf13/viper@v1.21.0", cwd=module)
+        self.build("go", "build", "-o", BUILT, SOURCES + "/viper.go", cwd=module)
         self.build("npm", "install", "--prefix=.", "--ignore-scripts", "--no-audit", "chokidar@4")
         self.build("/usr/bin/python3", "-m", "venv", "--system-site-packages", "env")
         self.build("env/bin/pip", "install", "-q", "watchfiles==1.*", "pydantic==2.*")

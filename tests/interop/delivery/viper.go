@@ -1,4 +1,4 @@
-// Like ../server.py, with viper as the watcher.
+// Like server.py, with viper as the watcher.
 package main
 
 import (
@@ -31,6 +31,8 @@ func main() {
 	load(fsnotify.Event{})
 	viper.OnConfigChange(load)
 	viper.WatchConfig()
-	http.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, value.Load()) })
+	http.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, value.Load())
+	})
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
 }
