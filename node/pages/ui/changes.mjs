@@ -37,7 +37,7 @@ async function readRange(range) {
         changes = changes.concat(reply.changes || []);
         next = reply.next;
     }
-    return {changes, next};
+    return {changes: next ? changes.map((one) => ({...one, partial: true})) : changes, next};
 }
 
 async function readSome(ranges) {
@@ -79,7 +79,7 @@ export async function readChanges(ranges, inside = "") {
 // Groups consecutive changes by one author into rows: a single key, or many keys of a directory.
 export function grouped(changes, inside = "") {
     const rows = [];
-    for (const {kv, deleted, user, address, at_ms: at} of changes) {
+    for (const {kv, deleted, user, address, at_ms: at, partial} of changes) {
         const key = atob(kv.key);
         const who = user || address || "";
         const folder = childOf(inside, key);
@@ -91,7 +91,7 @@ export function grouped(changes, inside = "") {
         }
         if (!last.keys.has(key)) {
             const what = deleted ? "deleted" : kv.version === "1" ? "new" : "changed";
-            last.keys.set(key, {who, key, atMs, what, times: 0});
+            last.keys.set(key, {who, key, atMs, what, times: 0, partial});
         }
         last.keys.get(key).times++;
     }
@@ -100,12 +100,14 @@ export function grouped(changes, inside = "") {
     );
 }
 
-// The level and text of a row's badge. Only a single change is named by its kind.
-export function summaryOf({keys, what, times}) {
+// The level and text of a row's badge. Only a single change is named by its kind. A plus sign
+// marks a lower bound, because only the newest changes are read.
+export function summaryOf({keys, what, times, partial}) {
     if (keys) {
-        return ["plain", keys.size + (keys.size >= READ ? "+ keys" : " keys")];
+        return ["plain", keys.size + "+ keys"];
     }
-    return times > 1 ? ["plain", counted(times, "change")] : [LEVELS[what], what];
+    const count = counted(times) + (partial ? "+ changes" : " changes");
+    return times > 1 ? ["plain", count] : [LEVELS[what], what];
 }
 
 function drawRow(row) {

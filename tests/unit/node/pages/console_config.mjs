@@ -93,6 +93,18 @@ export const configTests = {
         delete process.env.TZ;
     },
 
+    async "a count from the newest changes alone is a lower bound"() {
+        for (const [keyOf, expected] of [
+            [(i) => "/many/" + i, "199+ keys"],
+            [() => "/many/one", "199+ changes"],
+        ]) {
+            const older = list(199, (i) => change(keyOf(i)));
+            const pages = [{changes: [change("/a"), ...older], next: "1"}];
+            serve(() => pages.pop() ?? {});
+            assert.equal(summaryOf(grouped(await readChanges([["", null]]))[0])[1], expected);
+        }
+    },
+
     "a put and a delete are two changes"() {
         const changes = [change("/a", {}, true), change("/a", {version: "1"})];
         assert.equal(summaryOf(grouped(changes)[0])[1], "2 changes");
