@@ -530,6 +530,7 @@ def repository(effort):
         script("mutation_operators", "tests/mutate/test_mutants.py", 600),
         script("docs/reference", "tests/docs/test_reference.py", 600),
         script("docs/source_archive", "tests/docs/test_source_archive.py", 600),
+        script("build_rules", "tests/deb/test_build_rules.py", 600),
     ]
 
 
