@@ -3,7 +3,9 @@
  * merely says when to read, so it may fail or stall without harm. */
 #include "cli/lib/campaign.h"
 
-#include "api/lock_key.h"
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "api/status.h"
 #include "base/limits.h"
 #include "base/minmax.h"
@@ -11,8 +13,9 @@
 #include "cli/lib/socket.h"
 #include "v3election.pb-c.h"
 
-#define GRACE_MS  1000 /* for calls after the deadline, which limits only the waiting */
-#define REREAD_MS 4000 /* without an event */
+#define SUFFIX_MAX 18   /* "/", 16 digits and the terminator */
+#define GRACE_MS   1000 /* for calls after the deadline, which limits only the waiting */
+#define REREAD_MS  4000 /* without an event */
 
 struct campaign {
     struct claim *claim;
@@ -206,13 +209,14 @@ static void await_change(struct campaign *c)
 
 static struct kvd_bytes key_of(const struct claim *claim, struct arena *arena)
 {
-    char *key = arena_alloc(arena, claim->name.len + LOCK_KEY_LEASE_SIZE);
-    size_t len = lock_key_write_lease(kvd_lease_id(claim->lease), key + claim->name.len);
+    char *key = arena_alloc(arena, claim->name.len + SUFFIX_MAX);
+    int len = snprintf(key + claim->name.len, SUFFIX_MAX, "/%" PRIx64,
+                       (uint64_t)kvd_lease_id(claim->lease));
 
     if (claim->name.len > 0) {
         memcpy(key, claim->name.ptr, claim->name.len);
     }
-    return kvd_bytes_of(key, claim->name.len + len);
+    return kvd_bytes_of(key, claim->name.len + (size_t)len);
 }
 
 int campaign_run(struct claim *claim, struct kvd_bytes value, int64_t wait_ms,

@@ -5,13 +5,14 @@
 #include <string.h>
 
 #include "api/decode.h"
-#include "api/lock_key.h"
 #include "api/status.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "cli/lib/campaign.h"
 #include "cli/lib/refusal.h"
 #include "v3election.pb-c.h"
+
+#define LEASE_SUFFIX_MAX 18 /* "/", 16 digits, and the end of the string */
 
 struct kvd_candidate {
     struct claim claim;
@@ -75,7 +76,7 @@ static void leader_key(const struct kvd_candidate *candidate,
 static void withdraw(struct kvd_candidate *candidate)
 {
     struct kvd_bytes name = candidate->claim.name;
-    char *key = mem_alloc(name.len + LOCK_KEY_LEASE_SIZE);
+    char *key = mem_alloc(name.len + LEASE_SUFFIX_MAX);
     Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     const Etcdserverpb__DeleteRangeResponse *res;
     struct kvd_call call = {.method = &client_delete_range,
@@ -87,7 +88,8 @@ static void withdraw(struct kvd_candidate *candidate)
     if (name.len > 0) {
         memcpy(key, name.ptr, name.len);
     }
-    lock_key_write_lease(kvd_lease_id(candidate->claim.lease), key + name.len);
+    snprintf(key + name.len, LEASE_SUFFIX_MAX, "/%llx",
+             (unsigned long long)kvd_lease_id(candidate->claim.lease));
     request.key = kvd_binary(kvd_bytes_of(key, name.len + strlen(key + name.len)));
     kvd_ask(candidate->claim.part.client, &call, &arena, &res, NULL);
     arena_close(&arena);
