@@ -161,9 +161,14 @@ class Settings(unittest.TestCase):
         self.restart()
         self.expect("refused invalid")
         for cache in self.caches:
+            cache.write_bytes(b"the user's own file")
+        self.put(2)
+        self.restart()
+        self.expect("2 2 ok", logged="it has other content")
+        for cache in self.caches:
+            self.assertEqual(cache.read_bytes(), b"the user's own file")
             cache.unlink()
             os.mkfifo(cache)
-        self.put(2)
         self.restart()
         self.expect("2 2 ok", logged="cannot write the cache")
         self.assertTrue(all(cache.is_fifo() for cache in self.caches))

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 )
 
+const cacheMagic = "kvd settings "
+
 // settingsCache is a file with a line that names the key, and then the document. The Python package
 // uses the same format.
 type settingsCache struct{ path, key string }
 
-func (c settingsCache) header() []byte { return fmt.Appendf(nil, "kvd settings %x\n", c.key) }
+func (c settingsCache) header() []byte { return fmt.Appendf(nil, "%s%x\n", cacheMagic, c.key) }
 
 // checkRegular rejects a pipe, which would block, and a device, which must not be replaced.
 func (c settingsCache) checkRegular() error {
@@ -41,6 +43,13 @@ func (c settingsCache) read() ([]byte, error) {
 func (c settingsCache) write(document []byte) error {
 	if err := c.checkRegular(); err != nil {
 		return err
+	}
+	old, err := os.ReadFile(c.path)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if magic := []byte(cacheMagic); !bytes.HasPrefix(old, magic) && !bytes.HasPrefix(magic, old) {
+		return errors.New("it has other content; delete it, or choose another file")
 	}
 	part, err := os.CreateTemp(filepath.Dir(c.path), ".kvd-")
 	if err != nil {

@@ -1,12 +1,15 @@
 """The cache file of settings: a line that names the key, and then the document. The Go package
 uses the same format."""
 
+import contextlib
 import os
 import tempfile
 
+_MAGIC = b"kvd settings "
+
 
 def _header(key: bytes) -> bytes:
-    return b"kvd settings " + key.hex().encode() + b"\n"
+    return _MAGIC + key.hex().encode() + b"\n"
 
 
 def _check_regular(path: str) -> None:
@@ -26,6 +29,9 @@ def read(path: str, key: bytes) -> bytes:
 def write(path: str, key: bytes, document: bytes) -> None:
     """Replaces the file atomically, so processes can share it. Its mode is 0600."""
     _check_regular(path)
+    with contextlib.suppress(FileNotFoundError), open(path, "rb") as old:
+        if not _MAGIC.startswith(old.read(len(_MAGIC))):
+            raise OSError("it has other content; delete it, or choose another file")
     fd, part = tempfile.mkstemp(dir=os.path.dirname(path), prefix=".kvd-")
     try:
         with open(fd, "wb") as file:
