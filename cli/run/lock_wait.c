@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/lock_key.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
@@ -103,12 +104,12 @@ static void *notice(void *arg)
 /* Counts the holds of a lease, which are the keys named after it. */
 static size_t count_holds(const struct kvd_lease_state *state)
 {
-    char mark[32];
-    int len = snprintf(mark, sizeof(mark), "/%llx", (unsigned long long)state->id);
+    char mark[LOCK_KEY_LEASE_SIZE];
+    size_t len = lock_key_write_lease(state->id, mark);
     size_t n = 0;
 
     for (size_t i = 0; i < state->n_keys; i++) {
-        n += memmem(state->keys[i].ptr, state->keys[i].len, mark, (size_t)len) != NULL;
+        n += memmem(state->keys[i].ptr, state->keys[i].len, mark, len) != NULL;
     }
     return n;
 }
