@@ -108,17 +108,17 @@ static void stall_while_leading(struct holder_scene *scene)
     }
 }
 
-/* The follower returns when the log that it lacks is gone, and needs a snapshot. */
+/* The follower restarts without its database, and needs a snapshot. */
 static void send_snapshot_slowly(struct holder_scene *scene)
 {
-    isolate_follower(scene);
-    holder_scene_run(scene, 8 * SIM_S);
+    node_member_kill(scene->follower, false, false);
+    node_member_lose_state(scene->follower);
     for (uint32_t other = 1; other <= scene->cluster.n_members; other++) {
         sim_net_set_link_delay(scene->net, other, scene->follower->number, 200 * SIM_MS);
         sim_net_set_link_delay(scene->net, scene->follower->number, other, 200 * SIM_MS);
     }
-    sim_net_set_speed(scene->net, 100 * SIM_US); /* 10 kB/s */
-    sim_net_heal(scene->net);
+    sim_net_set_speed(scene->net, 50 * SIM_US); /* 20 kB/s */
+    node_member_start(scene->follower);
 }
 
 static void black_out(struct holder_scene *scene)
@@ -147,19 +147,15 @@ static void hang_leader(struct holder_scene *scene)
     sim_host_freeze(scene->leader->host, now(scene) + 3600 * SIM_S);
 }
 
-/* The member gets about one event-loop iteration between two pauses. */
+/* Between two pauses, the member reads its input and gets one event-loop iteration. */
 static void starve(struct holder_scene *scene, struct node_member *member,
                    uint64_t low_ms)
 {
     for (int i = 0; i < 15; i++) {
-        uint64_t turned_ms = member->node->turned_ms;
+        uint64_t pause = draw(scene, low_ms, 1800);
 
-        sim_host_freeze(member->host, now(scene) + draw(scene, low_ms, 1800));
-        while (member->node->turned_ms == turned_ms) {
-            holder_scene_run(scene, sim_host_frozen(member->host)
-                                        ? sim_host_thaw(member->host) - now(scene)
-                                        : SIM_US);
-        }
+        sim_host_freeze(member->host, now(scene) + pause);
+        holder_scene_run(scene, pause + SIM_THAW + 1);
     }
 }
 

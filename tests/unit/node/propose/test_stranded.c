@@ -1,0 +1,200 @@
+/* A renewal that a peer connection has lost is repeated, and judged when it is applied.
+ */
+#include "sharing.pb-c.h"
+#include "tests/unit/node/leases.h"
+
+#define LEASE 7
+#define TTL_S 10
+
+static uint32_t leader;
+static uint32_t follower;
+static char root_token[sizeof(keeper.token)];
+
+static void open_three(void)
+{
+    open_leases(3);
+    run_ms(3000);
+    leader = leader_number();
+    follower = leader % 3 + 1;
+    connect_to(leader);
+    cr_assert_eq(grant(LEASE, TTL_S), GRPC_OK, "%s", answer_text);
+}
+
+TestSuite(stranded, .init = open_three, .fini = close_leases);
+
+static void lose_renewal(int64_t id)
+{
+    keep_at(follower, false);
+    sim_net_cut(sim_world_net(world), follower, leader, true);
+    keep(id);
+    run_ms(100);
+    cr_assert(n_kept == 0 && !keeper_ended, "%s", keeper_text);
+}
+
+static void reconnect(void)
+{
+    sim_net_reset(sim_world_net(world), follower, leader);
+    sim_net_heal(sim_world_net(world));
+    run_ms(300);
+}
+
+static void forget_connection(void)
+{
+    sim_net_forget(sim_world_net(world), follower, leader);
+    sim_net_heal(sim_world_net(world));
+}
+
+static uint64_t deadline_ms(void)
+{
+    return kv_lease_deadline_ms(members[leader].node->kv);
+}
+
+static void as_root(const char *path, const void *request,
+                    const ProtobufCMessageDescriptor *reply)
+{
+    const char *metadata[] = {"token", root_token, NULL};
+
+    begin_with(path, request, reply, 5000, root_token[0] != '\0' ? metadata : NULL);
+    cr_assert_eq(wait_answer(), GRPC_OK, "%s: %s", path, answer_text);
+}
+
+static void add_administrator(char *name)
+{
+    Etcdserverpb__AuthUserAddRequest add = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest role =
+        ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+
+    add.name = add.password = role.user = name;
+    role.role = (char *)"root";
+    as_root("/etcdserverpb.Auth/UserAdd", &add,
+            &etcdserverpb__auth_user_add_response__descriptor);
+    as_root("/etcdserverpb.Auth/UserGrantRole", &role,
+            &etcdserverpb__auth_user_grant_role_response__descriptor);
+}
+
+static void log_in(char *name, char *token)
+{
+    Etcdserverpb__AuthenticateRequest req = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+
+    req.name = req.password = name;
+    as_root("/etcdserverpb.Auth/Authenticate", &req,
+            &etcdserverpb__authenticate_response__descriptor);
+    snprintf(token, sizeof(root_token), "%s",
+             ((Etcdserverpb__AuthenticateResponse *)answer_reply)->token);
+}
+
+/* From now on, the user ann sends the renewals. */
+static void enable_authentication(void)
+{
+    Etcdserverpb__AuthEnableRequest req = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+
+    add_administrator((char *)"root");
+    add_administrator((char *)"ann");
+    as_root("/etcdserverpb.Auth/AuthEnable", &req,
+            &etcdserverpb__auth_enable_response__descriptor);
+    log_in((char *)"ann", keeper.token);
+    log_in((char *)"root", root_token);
+}
+
+Test(stranded, a_forgotten_connection_is_replaced_and_its_renewal_answered_once)
+{
+    uint64_t before = deadline_ms();
+
+    lose_renewal(LEASE);
+    forget_connection();
+    run_ms(3500);
+    cr_assert_eq(n_kept, 1, "%s", keeper_text);
+    cr_assert_eq(kept[0].ttl, TTL_S);
+    cr_assert_gt(deadline_ms(), before);
+}
+
+Test(stranded, an_old_renewal_is_not_repeated)
+{
+    uint64_t before = deadline_ms();
+
+    lose_renewal(LEASE);
+    forget_connection();
+    sim_host_freeze(members[follower].host, sim_world_now(world) + 4 * SIM_S);
+    run_ms(5000);
+    cr_assert(keeper_ended && n_kept == 0);
+    cr_assert_eq(deadline_ms(), before);
+}
+
+/* The follower hears of the deletion, or does not, before it repeats the renewal. */
+static void check_deleted_user(bool is_heard)
+{
+    Etcdserverpb__AuthUserDeleteRequest req =
+        ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
+    uint64_t before = deadline_ms();
+
+    enable_authentication();
+    lose_renewal(LEASE);
+    if (!is_heard) {
+        sim_net_cut(sim_world_net(world), leader, follower, true);
+    }
+    req.name = (char *)"ann";
+    as_root("/etcdserverpb.Auth/UserDelete", &req,
+            &etcdserverpb__auth_user_delete_response__descriptor);
+    run_ms(50);
+    reconnect();
+    cr_assert(keeper_ended && n_kept == 0);
+    cr_assert_eq(proposals_pending(members[follower].node->proposals), 0);
+    cr_assert_eq(deadline_ms(), before);
+}
+
+Test(stranded, the_copy_of_a_deleted_user_renews_nothing)
+{
+    check_deleted_user(true);
+}
+
+Test(stranded, that_also_holds_if_the_member_has_missed_the_deletion)
+{
+    check_deleted_user(false);
+}
+
+Test(stranded, a_copy_does_not_renew_a_closed_lease)
+{
+    Kvd__V1__EndUserLeaseRequest req = KVD__V1__END_USER_LEASE_REQUEST__INIT;
+    uint64_t before = deadline_ms();
+
+    cr_assert_eq(put_with("lock/7", LEASE), GRPC_OK);
+    enable_authentication();
+    lose_renewal(LEASE);
+    req.user = (char *)"ann";
+    req.lease = LEASE;
+    as_root("/kvd.v1.Sharing/EndUserLease", &req,
+            &kvd__v1__end_user_lease_response__descriptor);
+    reconnect();
+    cr_assert_eq(n_kept, 1, "%s", keeper_text);
+    cr_assert_eq(kept[0].ttl, 0);
+    cr_assert_eq(deadline_ms(), before);
+}
+
+/* As any renewal that arrives after the second grant. */
+Test(stranded, a_copy_reports_the_ttl_of_an_id_that_was_granted_again)
+{
+    lose_renewal(LEASE);
+    cr_assert_eq(revoke(LEASE), GRPC_OK);
+    cr_assert_eq(grant(LEASE, 3), GRPC_OK);
+    reconnect();
+    cr_assert_eq(n_kept, 1, "%s", keeper_text);
+    cr_assert_eq(kept[0].ttl, 3);
+    run_ms(2600);
+    cr_assert(exists_at(leader, LEASE));
+    run_ms(500);
+    cr_assert_not(exists_at(leader, LEASE));
+}
+
+Test(stranded, a_lease_with_the_minimum_ttl_survives_resets)
+{
+    cr_assert_eq(grant(LEASE + 1, 1), GRPC_OK);
+    cr_assert_eq(granted()->ttl, 2);
+    for (int i = 0; i < 10; i++) {
+        lose_renewal(LEASE + 1);
+        reconnect();
+        cr_assert(n_kept == 1 && kept[0].ttl == 2, "%s", keeper_text);
+        run_ms(300);
+        cr_assert_eq(keep_once(LEASE + 1), 2);
+        run_ms(600);
+    }
+}
