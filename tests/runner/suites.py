@@ -331,6 +331,7 @@ def chaos(effort):
                                    "--early-commit"], 300),
              script("chaos/queue", "tests/chaos/test_queue.py", 900 if effort == "check" else 3600,
                     variables={"FAULTS": QUEUE_FAULTS[effort]}),
+             script("chaos/holding", "tests/chaos/test_holding.py", 900),
              # Dozens of clients must fail over at once within their TTL, which takes two cores.
              script("chaos/clients", "tests/chaos/test_clients.py",
                     900 if effort == "check" else 10800, variables=CLIENT_FAULTS[effort],
