@@ -1,6 +1,7 @@
-"""What it costs the disk to keep leases: one that is idle, and the locks of one client."""
+"""What it costs the disk to keep leases: an idle one, one client's locks, and idle holders."""
 
 import contextlib
+import resource
 import subprocess
 import time
 from typing import Callable, ContextManager, Iterator
@@ -81,6 +82,24 @@ def one_client(library: Library) -> Run:
         result["errors"] += one["errors"]
         alone, together = (each["figures"]["GB a day per member"] for each in (one, result))
         result["figures"].update({"with one lock": alone, "ratio (target: 2)": together / alone})
+        return result
+    return run
+
+
+def idle_holders(count: int) -> Run:
+    def run(_: str, members: list[Member], __: object) -> Result:
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        before: list[float] = []
+        result: Result = measure.Load(members, "hold", [
+            "--connections", str(count), "--ttl", str(LOCK_TTL), "--warm-up", str(LOCK_TTL),
+            "--seconds", str(LOCK_SECONDS)],
+            measuring=lambda: before.append(written_bytes(members))).result()
+        if not result["errors"]:
+            per_second = (written_bytes(members) - before[0]) / LOCK_SECONDS
+            result["figures"] = {
+                "GB a day per member": per_second * DAY_SECONDS / 1e9,
+                "% of a core, all members": result["server_cpu_us"] * result["per_second"] / 1e4}
         return result
     return run
 

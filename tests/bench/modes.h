@@ -12,6 +12,7 @@ extern const struct mode mode_txn;
 extern const struct mode mode_watch;      /* watching.c */
 extern const struct mode mode_grant;      /* granting.c */
 extern const struct mode mode_keep_alive; /* renewing.c */
+extern const struct mode mode_hold;       /* holding.c */
 extern const struct mode mode_expire;     /* expiring.c */
 extern const struct mode mode_lock;       /* locking.c */
 extern const struct mode mode_acquire;

@@ -16,7 +16,7 @@ from tests.bench.endurance import full_load
 from tests.bench.failover import hand_over, kill, leader_changes
 from tests.bench.growth import GROWTH
 from tests.bench.handshakes import handshakes
-from tests.bench.held_locks import HELD_LOCKS
+from tests.bench.held_locks import HELD_LOCKS, idle_holders
 from tests.bench.measure import Load
 from tests.bench.online_restore import online_restore
 from tests.bench.resumed_watches import RESUMED_WATCHES
@@ -358,6 +358,8 @@ WORKLOADS = (
     *(Workload(name, run, **more) for name, run, more in round_trips.workloads(plain)),
     *(Workload("storage: " + name, run, fresh=True, **more) for name, run, more in STORAGE),
     *(Workload("storage: " + name, run, fresh=True, system="kvd") for name, run in HELD_LOCKS),
+    *(Workload("storage: %d idle holders" % count, idle_holders(count), fresh=True, released=True,
+               is_filled=False) for count in (100, 5000)),
     *(Workload("storage: " + name, plain(*load), fresh=True, cluster="small", released=True)
       for name, load in (("small put, 1 at a time", ("put", "--connections", "1")),
                          ("small get, 64", ("range",)))),
