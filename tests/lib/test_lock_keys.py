@@ -12,6 +12,7 @@ from typing import Any
 from tests.harness import ROOT, report
 
 STAGE = 2
+NEEDS = ["servers"]
 
 # Each program reads vectors and prints its results, both as a JSON list.
 CONSOLE = """
