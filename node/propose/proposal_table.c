@@ -70,6 +70,7 @@ void proposals_add_sequence(struct proposals *m, struct proposal *op)
     op->next = *bucket;
     *bucket = op;
     m->bytes += op->size;
+    m->n_renewals += batch_is_renewal(op->command);
 }
 
 void proposals_remove_sequence(struct proposals *m, struct proposal *op)
@@ -82,6 +83,7 @@ void proposals_remove_sequence(struct proposals *m, struct proposal *op)
     }
     *at = op->next;
     m->bytes -= op->size;
+    m->n_renewals -= batch_is_renewal(op->command);
 }
 
 void proposals_decide(struct proposals *m, struct proposal *op, enum api_status status,
