@@ -486,6 +486,16 @@ class Locks(Case):
         for word in ("deadlock", names[0], names[1]):
             self.assertIn(word, said)
 
+    def test_a_negative_outer_lease_joins_the_queue_for_deadlock_detection(self):
+        lease = "-abc"
+        grant = json.loads(self.out("lease", "grant", "60", "--id=" + lease, "-w", "json"))
+        self.addCleanup(self.out, "lease", "revoke", "--", lease)
+        self.out("put", self.name + "2/-abc", "", "--lease", lease)
+        self.start("lock", self.name, "--", "sh", "-c", "echo ready; read go").wait_line("ready")
+        self.start("lock", self.name + "3", "--", "sh", "-c", "KVD_LOCK_LEASES=%x/%s exec %s"
+                   % (grant["cluster_id"], lease, self.inner(self.name, "true")))
+        self.await_keys(self.name + "/-abc", 1)
+
     def test_an_inner_lock_ends_with_the_outer_one(self):
         holder = self.start("lock", self.name, "--", "sh", "-c", "echo $KVD_LOCK_TOKEN; " +
                             self.inner(self.name + "2", "sh -c 'echo inside; sleep 60'"))
