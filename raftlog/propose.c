@@ -36,6 +36,13 @@ void propose_heard(struct raftlog *log, uint64_t cluster_ms)
     log->propose.heard_ms = cluster_ms;
 }
 
+uint64_t raftlog_leader_cluster_ms(const struct raftlog *log)
+{
+    bool is_current = log->propose.heard_term == log->raft.current_term;
+
+    return u64_max(raftlog_cluster_ms(log), is_current ? log->propose.heard_ms : 0);
+}
+
 static bool rejects_proposals(const struct raftlog *log)
 {
     return log->rest & RAFTLOG_REST_ENTRIES || log->transfer.closed;

@@ -82,6 +82,7 @@ void node_get_health(struct node *node, struct health *out)
         .kv = node->upkeep.stats,
         .revision = kv_revision(node->kv),
         .compact_revision = kv_compact_revision(node->kv),
+        .history_ms = compactor_history_ms(node),
         .applied_index = kv_applied_index(node->kv),
         .has_leader = node->status.leader != 0,
         .diverged = state_check_stops(&node->state_check),

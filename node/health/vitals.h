@@ -1,6 +1,6 @@
 /* A member's free disk space, certificate expiry, backup state and clock. Members send
- * them with their state hash, so that each one can report on all. Only the clocks have
- * another use: the dates of certificates and invitations. */
+ * them with their state hash, so that each one can report on all. The clocks also date
+ * certificates and invitations, and the free space limits the history (compactor.h). */
 #ifndef KVD_NODE_HEALTH_VITALS_H
 #define KVD_NODE_HEALTH_VITALS_H
 

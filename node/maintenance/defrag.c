@@ -118,12 +118,21 @@ static bool is_bloated(const struct defrag *defrag, const struct kv_footprint *s
            (waste >= size->file_bytes / WASTE_SHARE || exceeds_rows(defrag, size));
 }
 
+static int64_t reserve_bytes(const struct node *node)
+{
+    return (int64_t)(STATE_SPACE_RESERVE + node->status.segment_bytes) +
+           i64_max(node->upkeep.stats.db_bytes_due, 0) + node->upkeep.stats.refused_bytes;
+}
+
+int64_t defrag_ample_file_bytes(const struct node *node, int64_t free_bytes)
+{
+    return (i64_max(free_bytes, 0) - reserve_bytes(node)) / SPARE_FILES;
+}
+
 /* Keeps the free space above the level at which the disk counts as full. */
 static int check_space(const struct node *node, int64_t bytes, struct err *err)
 {
-    int64_t reserve = (int64_t)(STATE_SPACE_RESERVE + node->status.segment_bytes) +
-                      i64_max(node->upkeep.stats.db_bytes_due, 0) +
-                      node->upkeep.stats.refused_bytes;
+    int64_t reserve = reserve_bytes(node);
     int64_t need = node->defrag.phase == DEFRAG_RUNNING
                        ? reserve - (int64_t)DISK_RESERVE / 2
                        : reserve + bytes;
@@ -148,7 +157,7 @@ static bool can_postpone(const struct node *node, const struct kv_footprint *siz
     return size->file_bytes < 2 * size->packed_bytes &&
            !exceeds_rows(&node->defrag, size) &&
            (quota == 0 || size->file_bytes < quota) &&
-           check_space(node, SPARE_FILES * size->file_bytes, NULL) == 0;
+           size->file_bytes <= defrag_ample_file_bytes(node, node->disk_health.space);
 }
 
 static bool is_due(const struct node *node, const struct kv_footprint *size)

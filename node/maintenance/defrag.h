@@ -57,6 +57,10 @@ uint64_t defrag_deadline_ms(const struct node *node);
 
 void defrag_heard(struct node *node, uint64_t member, uint32_t phase);
 
+/* The size of the largest database file for which this much free disk space is ample.
+ * Negative if it does not even cover the member's reserve. */
+int64_t defrag_ample_file_bytes(const struct node *node, int64_t free_bytes);
+
 /* Asks for a rewrite that begins after this call, and returns a ticket for it. */
 uint64_t defrag_request(struct defrag *defrag);
 

@@ -22,6 +22,7 @@ struct health {
     struct kv_stats kv;
     int64_t revision;
     int64_t compact_revision;
+    uint64_t history_ms; /* see compactor_history_ms */
     uint64_t applied_index;
     bool has_leader;
     bool diverged; /* its state hash differs from the others': it has stopped serving */

@@ -61,6 +61,7 @@ class Console(unittest.TestCase):
         leader = self.cluster.leader()
         self.page.open(self.member)
         self.page.sees(leader.name + " is leader", "3 of 3 members", "/shop/mode.json")
+        self.page.sees("History", "at least ")
         self.assertNotIn("unreachable", self.page.text())
         other = next(one for one in self.cluster.followers() if one is not self.member)
         other.kill()

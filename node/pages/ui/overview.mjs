@@ -154,6 +154,7 @@ function selfCard({report, status}) {
                 report.writes && "p99 within " + (report.write_p99_ms || 1) + " ms",
             ),
             fact("Revision", Number(status.header.revision || 0).toLocaleString("en")),
+            fact("History", report.history_ms && "at least " + spanOf(Number(report.history_ms))),
             fact("Backups", report.backup),
         ),
     );
