@@ -48,7 +48,7 @@ class Status(unittest.TestCase):
         found = json.loads(cluster.kvctl("status", "-w", "json").stdout)
         self.assertEqual((found["user"], found["locks"]), ("root", {"held": 2, "waiting": 2}))
         self.assertEqual(set(found) - set(json.loads(cluster.kvctl("doctor", "-wjson").stdout)),
-                         {"context", "user", "members", "standby", "locks"})
+                         {"context", "user", "members", "standby", "locks", "history_seconds"})
         self.assertIs(found["standby"], False)
         self.assertNotIn("standby", text)
         self.check_quotas(cluster, alice)
@@ -82,7 +82,7 @@ class Status(unittest.TestCase):
         self.assertIn("Report", done.stderr)
         self.assertNotRegex(done.stderr, r"\b(UserGet|Range|List)\b")
         leader.kill()
-        self.assertIn("Locks: unknown", status(2).stdout)
+        self.assertIn("Locks: unknown\nHistory: unknown\n", status(2).stdout)
 
     def check_quotas(self, cluster, alice):
         for key in "abcd":
