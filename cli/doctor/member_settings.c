@@ -1,9 +1,11 @@
 #include "cli/doctor/member_settings.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/backup_command.h"
+#include "api/shared_options.h"
 #include "base/mem.h"
 #include "cli/doctor/checkup.h"
 #include "cli/print/quote.h"
@@ -65,6 +67,52 @@ static void check_shared(const struct sources *sources, const Kvd__V1__Setting *
     free(list);
 }
 
+/* ---- history ---- */
+
+/* 0 if it is unknown, or an explicit retention overrides it. */
+static uint64_t history_days(const Kvd__V1__MemberSettings *settings)
+{
+    const char *retention = find_value(settings, "auto-compaction-retention");
+    const char *days = find_value(settings, SHARED_HISTORY_DAYS);
+
+    if (retention == NULL || retention[0] != '\0') {
+        return 0;
+    }
+    return days != NULL ? strtoull(days, NULL, 10) : 1;
+}
+
+/* The leader compacts for all members, so the lowest value eventually applies. */
+static void check_history(const struct sources *sources, struct findings *out)
+{
+    const char *longest = NULL;
+    uint64_t most = 0;
+
+    for (size_t i = 0; i < sources->n; i++) {
+        uint64_t days = history_days(settings_of(sources, i));
+
+        if (days > most) {
+            most = days;
+            longest = sources->items[i].name;
+        }
+    }
+    for (size_t i = 0; i < sources->n; i++) {
+        const Kvd__V1__MemberSettings *settings = settings_of(sources, i);
+        bool is_older = find_value(settings, SHARED_HISTORY_DAYS) == NULL;
+        uint64_t days = history_days(settings);
+
+        if (days > 0 && days < most) {
+            findings_add(
+                out, FINDING_SETTINGS,
+                mem_printf("%s would shorten the history to %" PRIu64
+                           " day%s as leader: %s " SHARED_HISTORY_DAYS ": %" PRIu64
+                           ", which %s has",
+                           sources->items[i].name, days, days == 1 ? "" : "s",
+                           is_older ? "it needs a newer kvd, and then" : "it lacks", most,
+                           longest));
+        }
+    }
+}
+
 /* ---- backup commands ---- */
 
 static Kvd__V1__BackupCommand command_of(const Kvd__V1__MemberSettings *settings,
@@ -122,9 +170,12 @@ void member_settings_check(const struct sources *sources, struct findings *out)
         const Kvd__V1__MemberSettings *settings = settings_of(sources, i);
 
         for (size_t k = 0; settings != NULL && k < settings->n_shared; k++) {
-            check_shared(sources, settings->shared[k], out);
+            if (strcmp(settings->shared[k]->name, SHARED_HISTORY_DAYS) != 0) {
+                check_shared(sources, settings->shared[k], out);
+            }
         }
     }
+    check_history(sources, out);
     check_command(sources, FINDING_NO_SYNC, "backup-sync", out);
     check_command(sources, FINDING_NO_PIPE, "backup-pipe", out);
 }

@@ -17,6 +17,7 @@
 #include "cli/setup/admin.h"
 #include "cli/setup/commands.h"
 #include "cli/setup/container_setup.h"
+#include "cli/setup/history_option.h"
 #include "cli/setup/member_config.h"
 #include "cli/setup/network.h"
 #include "cli/setup/refusals.h"
@@ -320,10 +321,12 @@ static const char *unique_name(struct installation *in, const Kvd__V1__JoinRespo
 /* Containers take their options from the environment. A copy in kvd.yaml would outlast
  * the variable, and only on the members that joined. Only these can come from kvd init.
  */
-static bool is_copied_in_container(const char *option)
+static bool is_copied_in_container(struct installation *in, const char *option)
 {
     return strcmp(option, "initial-cluster-token") == 0 ||
            strcmp(option, SHARED_INITIAL_CERT_HOSTS) == 0 ||
+           (strcmp(option, SHARED_HISTORY_DAYS) == 0 &&
+            !history_option_is_variable(in)) ||
            (strcmp(option, SHARED_CERT_HOSTS) == 0 && getenv("KVD_CERT_HOSTS") == NULL);
 }
 
@@ -347,7 +350,8 @@ static int write_config(struct installation *in, const Kvd__V1__JoinResponse *jo
         }
     }
     for (size_t i = 0; i < join->n_settings; i++) {
-        if (in->container == NULL || is_copied_in_container(join->settings[i]->name)) {
+        if (in->container == NULL ||
+            is_copied_in_container(in, join->settings[i]->name)) {
             settings[cluster.n_settings++] = join->settings[i];
         }
     }

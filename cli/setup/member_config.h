@@ -58,6 +58,9 @@ int member_config_local_endpoint(struct installation *in, struct endpoint *out,
 /* Prints which settings a machine without a former member's file does not inherit. */
 void member_config_explain(struct installation *in);
 
+/* After kvd init: prints how much history the installed file keeps. */
+void member_config_explain_history(struct installation *in);
+
 /* Warns if the installed file lacks backup-sync, or backup-pipe after a filtered restore.
  */
 void member_config_warn_of_backups(struct installation *in);

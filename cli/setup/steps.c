@@ -338,6 +338,7 @@ static int print_result(struct installation *in, const char *repair, struct err 
         fflush(stdout);
         member_config_warn_of_backups(in);
         if (in->goal != GOAL_JOIN) { /* on stderr, because scripts read stdout */
+            member_config_explain_history(in);
             fputs("\nTo check the running cluster, use kvctl status.\n", stderr);
         }
     }
