@@ -26,7 +26,8 @@ class Compaction(manual.PageTest):
         self.assertIn("does not reach back", self.must("app", "! kvctl get /app/mode " + earlier))
         eventually("the backups have the old value", lambda: self.must(
             "admin", "kvctl recover /app/ --dry-run " + earlier), SECONDS, 0.5)
-        self.assertIn("-fast", self.follow("compaction.md", "Keep a month of history", "diff")[1])
+        self.assertIn("-fast", self.follow("compaction.md", "Read values older than the history",
+                                           "diff")[1])
         self.follow("compaction.md", 'Fix "database space exceeded" (NOSPACE alarm)')
 
     def change_limits(self):
@@ -42,7 +43,7 @@ class Compaction(manual.PageTest):
         self.follow("compaction.md", "Keep history longer")
         self.follow("overload.md", 'Rate limits ("too many requests")')
         log = self.machines["m1"].log_tail(200)
-        self.assertIn('"option":"auto-compaction-retention","value":"72h"', log)
+        self.assertIn('"option":"max-history-days","value":"90"', log)
         self.assertIn('"option":"user-rate-limit","value":"500"', log)
         self.follow("limits.md", 'Store larger values ("request is too large")')
 
