@@ -149,6 +149,7 @@ class PageTest(unittest.TestCase):
         """Three members, the user app on its host, and the administrator alice on admin."""
         self.follow("guide/install.md", "2. Create the cluster")
         self.follow("guide/users.md", "Add an administrator")
+        self.follow("guide/users.md", "Log in from a laptop or workstation")
         self.follow("guide/users.md", "Add a user")
 
     def assert_followed(self, page, *elsewhere):

@@ -76,6 +76,7 @@ class Guide(manual.PageTest):
 
     def users(self):
         self.follow("guide/users.md", "Add an administrator")
+        self.follow("guide/users.md", "Log in from a laptop or workstation")
         self.follow("guide/users.md", "Add a user")
         self.follow("guide/users.md", "Check", failing="/other")
 
