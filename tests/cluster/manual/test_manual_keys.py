@@ -58,6 +58,9 @@ class Keys(manual.PageTest):
         self.follow("keys.md", "Create a key only if it does not exist", "counter 100")
         self.follow("keys.md", "Increment a counter atomically")
         self.assertEqual(self.values("/app/counter"), ["1"])
+        self.must("app", "kvctl put /app/counter -- -1")
+        self.follow("keys.md", "Increment a counter atomically")
+        self.assertEqual(self.values("/app/counter"), ["0"])
         self.machines["app"].path("/root/move.txn").write_text(
             manual.block("keys.md", "Update several keys atomically (transaction)", "text"))
         self.follow("keys.md", "Update several keys atomically (transaction)")
