@@ -230,7 +230,7 @@ Test(history, old_versions_stay_near_a_sixteenth_of_what_live_keys_leave_free)
     }
 }
 
-Test(history, a_cluster_without_a_quota_has_a_budget)
+Test(history, a_cluster_without_a_quota_keeps_the_longer_history)
 {
     set_limits(30, 0);
 
@@ -285,6 +285,17 @@ Test(history, the_history_shrinks_to_fit_a_lasting_shortage_on_any_disk)
     leave_beyond_reserve(leader_number(), 4 * 5 * MIB, 40000);
     cr_expect_lt(old_bytes(), 5 * (int64_t)MIB);
     cr_expect_lt(kv_footprint(leader()->kv).file_bytes, 6 * (int64_t)MIB);
+    check_reports(7 * DAY_MS);
+}
+
+Test(history, a_sudden_shortage_keeps_the_history_that_fits)
+{
+    set_limits(30, 2 * GIB);
+    write_for_days(28, VALUE_MAX);
+
+    leave_beyond_reserve(leader_number() % n_members + 1, 4 * 5 * MIB, 40000);
+
+    cr_expect_lt(old_bytes(), 5 * (int64_t)MIB);
     check_reports(7 * DAY_MS);
 }
 
