@@ -46,7 +46,7 @@ void history_option_explain(struct installation *in, const char *config)
         config_text_value(config, "auto-compaction-retention", &in->arena)[0] != '\0') {
         return;
     }
-    if (days[0] == '\0') {
+    if (days[0] == '\0' && plan_recovers(in->goal)) {
         fprintf(stderr,
                 "\nThis member has the default retention, normally 24 hours of history. "
                 "For up to " NEW_CLUSTER_DAYS " days,\nset %s.\n",
@@ -54,7 +54,7 @@ void history_option_explain(struct installation *in, const char *config)
                                         " for all containers"
                                       : SHARED_HISTORY_DAYS ": " NEW_CLUSTER_DAYS
                                                             " in each member's kvd.yaml");
-    } else if (in->goal == GOAL_CREATE) {
+    } else if (days[0] != '\0' && in->goal == GOAL_CREATE) {
         fprintf(stderr,
                 "\nThe cluster keeps up to %s days of history, including deleted values "
                 "(" SHARED_HISTORY_DAYS ").\n",
