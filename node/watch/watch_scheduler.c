@@ -230,6 +230,12 @@ static void spend(struct budget *budget, size_t sends, size_t bytes)
     budget->bytes -= bytes < budget->bytes ? bytes : budget->bytes;
 }
 
+static void end_watcher(struct watch_stream *stream, struct watcher *watcher)
+{
+    watch_stream_remove(stream, watcher);
+    watch_stream_end_if_unused(stream);
+}
+
 /* Rights that were taken away end a watch before its next event; another password, or the
  * end of the user, all of the stream. False: it has ended. */
 static bool still_may(struct watcher *watcher)
@@ -258,7 +264,7 @@ static bool still_may(struct watcher *watcher)
     call_refuse_message(stream->call, status);
     watch_reason(status, reason);
     watch_reply_canceled(stream, watcher->id, reason);
-    watch_stream_remove(stream, watcher);
+    end_watcher(stream, watcher);
     return false;
 }
 
@@ -275,7 +281,7 @@ static void wait_or_cancel(struct watcher *watcher, size_t room)
     watch_reply_canceled(stream, watcher->id,
                          "kvd: the changes of one revision are too large for a "
                          "response; watch a smaller range");
-    watch_stream_remove(stream, watcher);
+    end_watcher(stream, watcher);
 }
 
 /* The watcher that used up the budget is pulled once more in this turn, and is thus
@@ -337,7 +343,7 @@ static void feed_watcher(struct watcher *watcher, struct budget *budget, uint64_
         break;
     case WATCH_COMPACTED:
         watch_reply_compacted(stream, watcher->id);
-        watch_stream_remove(stream, watcher);
+        end_watcher(stream, watcher);
         spend(budget, 1, 0);
         break;
     case WATCH_TOO_LARGE:

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/watch/watch_census.h"
+#include "wire/in_process.h"
 
 struct watch_stream *watch_stream_new(struct node *node, struct call *call)
 {
@@ -113,6 +114,25 @@ void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher)
     stream->n_ready -= !list_empty(&watcher->ready);
     map_remove(&stream->by_id, &watcher->by_id);
     free_watcher(stream, watcher);
+}
+
+/* The gRPC status suits jetcd, which half-closes every stream that it abandons. It would
+ * report OK as a second completion, but ignores an error on a closed watch. It retries an
+ * unauthorized watch with a new token, and CANCELLED would stop that retry. In JSON, any
+ * status but OK would add an error line. */
+void watch_stream_end_if_unused(struct watch_stream *stream)
+{
+    struct call *call = stream->call;
+
+    if (call == NULL || !stream->half_closed || stream->n > 0) {
+        return;
+    }
+    if (wire_is_local(call->stream)) {
+        call_finish(call);
+    } else {
+        call_fail_text(call, stream->unauthorized ? GRPC_UNAVAILABLE : GRPC_CANCELLED,
+                       "kvd: the watch stream is half-closed and has no watchers");
+    }
 }
 
 size_t watch_stream_release(struct watch_stream *stream, size_t max)

@@ -6,6 +6,8 @@
  * wire_drop. They are read in runs, so a shared piece must consist of whole protobuf
  * fields. Finally wire_outcome returns the status and wire_forget frees the call.
  * Invalid metadata and oversized messages are reported in that status. */
+#include "wire/in_process.h"
+
 #include "api/status.h"
 #include "base/check.h"
 #include "wire/session.h"
@@ -59,6 +61,11 @@ void wire_take(struct wire_call *call, struct slice message)
     if (!call->deaf) {
         input_take_whole(call, message);
     }
+}
+
+bool wire_is_local(const struct wire_call *call)
+{
+    return call->wire->ng == NULL && call->wire->relay == NULL;
 }
 
 void wire_take_end(struct wire_call *call)
