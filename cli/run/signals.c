@@ -33,6 +33,20 @@ int signals_open(struct signals *signals, struct err *err)
     return 0;
 }
 
+void signals_ignore(struct signals *signals)
+{
+    sigset_t none;
+
+    sigemptyset(&none);
+    signalfd(signals->fd, &none, 0);
+    signal(SIGPIPE, SIG_IGN);
+    for (size_t i = 0; i < ARRAY_LEN(handled); i++) {
+        if (handled[i] != SIGCHLD) {
+            signal(handled[i], SIG_IGN);
+        }
+    }
+}
+
 void signals_close(struct signals *signals)
 {
     if (signals->fd >= 0) {

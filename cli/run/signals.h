@@ -30,4 +30,7 @@ bool signals_ends(int number);
 /* Ends this process as the signal would have ended it. */
 _Noreturn void signals_die(struct signals *signals, int number);
 
+/* Discards these signals and SIGPIPE until the process exits. */
+void signals_ignore(struct signals *signals);
+
 #endif

@@ -30,6 +30,10 @@ class Relay:
                     return
                 threading.Thread(target=self.pump, args=(near,), daemon=True).start()
 
+    def forwards(self, client: socket.socket, is_upload: bool, data: bytes) -> bool:
+        """A subclass can delay or drop data here."""
+        return True
+
     def pump(self, near: socket.socket) -> None:
         uploaded = 0
         try:
@@ -43,7 +47,8 @@ class Relay:
                         if not data:
                             return
                         uploaded += len(data) if source is near else 0
-                        (far if source is near else near).sendall(data)
+                        if self.forwards(near, source is near, data):
+                            (far if source is near else near).sendall(data)
         except OSError:
             pass  # either side may reset the connection
 

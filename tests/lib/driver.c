@@ -1,10 +1,13 @@
 /* Runs commands through libkvd, one JSON object per line (see drivers.py). It knows the
- * commands of package_troubles.py. Empty ENDPOINTS select kvd_connect. */
+ * commands of package_troubles.py and conformance.py. Empty ENDPOINTS select kvd_connect.
+ */
 #include <jansson.h>
 #include <kvd.h>
+#include <poll.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,6 +15,7 @@
 
 static struct kvd_client *client;
 static struct kvd_lock *locks['z' + 1]; /* by their one-letter names */
+static struct pollfd notices['z' + 1];  /* readable after a loss */
 static struct kvd_cache *view;
 static struct kvd_error err;
 static sem_t blocked;
@@ -35,39 +39,85 @@ static struct kvd_lock **lock_of(const json_t *command)
     return &locks[(unsigned char)text_of(command, "lock")[0] % ('z' + 1)];
 }
 
+static struct pollfd *notice_of(const json_t *command)
+{
+    return &notices[lock_of(command) - locks];
+}
+
+static int timeout_ms(const json_t *command)
+{
+    return (int)(number_of(command, "timeout", 60) * 1000);
+}
+
+static void on_lost(void *owner, const struct kvd_error *why)
+{
+    (void)why;
+    eventfd_write(((struct pollfd *)owner)->fd, 1);
+}
+
 /* Each command returns its result, or NULL with err set. */
 
 static json_t *run_lock(const json_t *command)
 {
-    struct kvd_lock_options options = {.ttl_s = (int64_t)number_of(command, "ttl", 0)};
-    struct kvd_bytes name = kvd_str(text_of(command, "key"));
+    double wait = number_of(command, "wait", -1);
+    struct kvd_lock_options options = {.ttl_s = (int64_t)number_of(command, "ttl", 0),
+                                       .lost = on_lost,
+                                       .lost_owner = notice_of(command)};
+    struct kvd_pending *pending;
+    struct pollfd done = {.events = POLLIN};
 
-    return kvd_lock_acquire(client, name, &options, lock_of(command), &err) == 0
+    if (wait >= 0) {
+        options.wait_ms = wait == 0 ? KVD_TRY : (int64_t)(wait * 1000);
+    }
+    *notice_of(command) = (struct pollfd){.fd = eventfd(0, 0), .events = POLLIN};
+    if (kvd_lock_start(client, kvd_str(text_of(command, "key")), &options, &pending,
+                       &err) != 0) {
+        return NULL;
+    }
+    done.fd = kvd_pending_fd(pending);
+    if (poll(&done, 1, timeout_ms(command)) == 0) {
+        kvd_pending_cancel(pending);
+    }
+    return kvd_lock_finish(pending, lock_of(command), &err) == 0
                ? json_integer(kvd_lock_token(*lock_of(command)))
                : NULL;
 }
 
+static json_t *run_unlock(const json_t *command)
+{
+    int rc = kvd_lock_release(*lock_of(command), &err);
+
+    *lock_of(command) = NULL;
+    return rc == 0 ? json_null() : NULL;
+}
+
 static json_t *run_lost(const json_t *command)
 {
-    int64_t left_ms = (int64_t)(number_of(command, "timeout", 60) * 1000);
+    return json_boolean(poll(notice_of(command), 1, timeout_ms(command)) == 1);
+}
 
-    for (; left_ms > 0 && kvd_lock_left_ms(*lock_of(command)) > 0; left_ms -= 10) {
-        usleep(10000);
-    }
-    return json_boolean(kvd_lock_left_ms(*lock_of(command)) == 0);
+static json_t *run_check(const json_t *command)
+{
+    err = (struct kvd_error){.code = KVD_LOST, .text = "no time is left"};
+    return kvd_lock_left_ms(*lock_of(command)) > 0 ? json_null() : NULL;
 }
 
 static json_t *run_put(const json_t *command)
 {
     struct kvd_put_options options = {0};
+    struct kvd_result *result;
+    json_t *revision;
 
     if (*lock_of(command) != NULL) {
         options.fence = kvd_lock_fence(*lock_of(command));
     }
-    return kvd_put(client, kvd_str(text_of(command, "key")),
-                   kvd_str(text_of(command, "value")), &options, NULL, &err) == 0
-               ? json_true()
-               : NULL;
+    if (kvd_put(client, kvd_str(text_of(command, "key")),
+                kvd_str(text_of(command, "value")), &options, &result, &err) != 0) {
+        return NULL;
+    }
+    revision = json_integer(result->revision);
+    kvd_result_free(result);
+    return revision;
 }
 
 static void never_return(void *owner, struct kvd_cache *cache,
@@ -139,6 +189,7 @@ static json_t *run(const json_t *command)
         {"put", run_put},       {"block", run_block},
         {"busy", run_busy},     {"blocked-stale", run_blocked_stale},
         {"mirror", run_mirror}, {"mirrored", run_mirrored},
+        {"unlock", run_unlock}, {"check", run_check},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -166,22 +217,33 @@ static int open_client(int argc, char **argv)
     return kvd_open(&options, &client, &err);
 }
 
+static const char *error_kind(void)
+{
+    switch (err.code) {
+    case KVD_LOST:
+    case KVD_FENCED:
+        return "lost";
+    case KVD_BUSY:
+        return "busy";
+    case KVD_CANCELED:
+        return "timeout";
+    default:
+        return "rejected";
+    }
+}
+
 int main(int argc, char **argv)
 {
-    char line[4096];
+    char line[16384];
 
     sem_init(&blocked, 0, 0);
     (void)open_client(argc, argv); /* a failure answers every command */
     while (fgets(line, sizeof(line), stdin) != NULL) {
         json_t *command = json_loads(line, 0, NULL);
         json_t *result = client != NULL ? run(command) : NULL;
-        json_t *answer =
-            result != NULL
-                ? json_pack("{s:o}", "result", result)
-                : json_pack("{s:s, s:s}", "error",
-                            err.code == KVD_LOST || err.code == KVD_FENCED ? "lost"
-                                                                           : "rejected",
-                            "text", err.text);
+        json_t *answer = result != NULL ? json_pack("{s:o}", "result", result)
+                                        : json_pack("{s:s, s:s}", "error", error_kind(),
+                                                    "text", err.text);
 
         (void)json_dumpf(answer, stdout, 0);
         (void)putchar('\n');

@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import time
 import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -21,6 +22,9 @@ BUILT = os.path.join(ROOT, "build", "drivers", os.environ.get("SUITE", "by-hand"
 PYTHON_PATH = os.path.join(ROOT, "cli", "python")
 PYTHON = ["env", "PYTHONPATH=" + PYTHON_PATH, sys.executable, os.path.join(HERE, "driver.py")]
 GO = [os.path.join(ROOT, "build", "drivers", "driver-go")]
+C = [os.path.join(BUILT, "driver-c")]
+STDIO = ["env", "PATH=%s/build:%s" % (ROOT, os.environ["PATH"]), "KVCTL_CONTEXTS_FILE=/dev/null",
+         "node", os.path.join(HERE, "driver.mjs")]
 ANSWER_SECONDS = 150
 
 
@@ -38,6 +42,13 @@ def build_go(name="driver"):
     return program
 
 
+def build_c():
+    os.makedirs(BUILT, exist_ok=True)
+    subprocess.run(["cc", "-Icli/lib", "-o", *C, "tests/lib/driver.c", "-Lbuild", "-lkvd",
+                    "-ljansson", "-Wl,-rpath," + BUILT], cwd=ROOT, check=True)
+    shutil.copy(ROOT + "/build/libkvd.so", BUILT + "/libkvd.so.0")
+
+
 class Failed(Exception):
     def __init__(self, kind, text):
         super().__init__("%s: %s" % (kind, text))
@@ -51,12 +62,13 @@ class Driver:
             ["setpriv", "--pdeathsig", "KILL", *command, ",".join(urls), user, *files],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.answers = queue.SimpleQueue()
+        self.answered_at = None  # when the last received result arrived
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
 
     def read(self):
         for line in self.process.stdout:
-            self.answers.put(json.loads(line))
+            self.answers.put(dict(json.loads(line), at=time.monotonic()))
         self.answers.put({"error": "exit", "text": "the driver has exited"})
 
     def send(self, op, key="", **fields):
@@ -66,6 +78,7 @@ class Driver:
         answer = self.answers.get(timeout=ANSWER_SECONDS)
         if "error" in answer:
             raise Failed(answer["error"], answer["text"])
+        self.answered_at = answer["at"]
         return answer["result"]
 
     def __call__(self, op, key="", **fields):

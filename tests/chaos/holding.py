@@ -1,0 +1,117 @@
+"""Members in network namespaces, and faults that must cost no live holder its lock.
+
+LOSS_TTL sets the TTL under packet loss, by default the one that docs/locks.md advises.
+"""
+
+import os
+import re
+import subprocess
+import sys
+import time
+import unittest
+
+from tests.chaos import world
+from tests.harness import report
+from tests.harness.app_cluster import AppCluster
+from tests.harness.cluster import eventually
+from tests.harness.managed import ManagedMember
+
+TTL = 10
+LOSS_TTL = int(os.environ.get("LOSS_TTL", "20"))
+FAULT_SECONDS = 30
+
+
+class PlacedMember(ManagedMember):
+    def __init__(self, name, folder, server):
+        super().__init__(name, folder, server)
+        self.host = "10.99.0." + name[1:]
+        self.place = world.Place(name, self.host)
+        self.place.make()
+        self.wrapper = self.place.inside(self.wrapper)
+
+    def setup_command(self, *arguments):
+        return self.place.inside(super().setup_command(*arguments))
+
+    def close(self, keep=False):
+        try:
+            super().close(keep)
+        finally:
+            self.place.remove()
+            world.command("ip", "neighbor", "flush", "dev", "hub")
+
+
+class PlacedCluster(AppCluster):
+    member_type = PlacedMember
+
+
+class LiveHolders:
+    """A test class provides start(ttl). It sets `cluster`, `leader` and `holders`, which has a
+    function for each holder's name that returns whether the lock was lost."""
+
+    clients = world.Hub()
+
+    def spawn(self, command, **options):
+        process = self.enterContext(subprocess.Popen(command, **options))
+        self.addCleanup(process.terminate)
+        return process
+
+    def assert_locks_are_kept(self):
+        time.sleep(FAULT_SECONDS)
+        self.assertEqual([name for name, is_lost in self.holders.items() if is_lost()], [])
+
+    def forget_connection(self):
+        follower = self.cluster.followers()[0]
+        port, = re.findall(re.escape(follower.host) + r":(\d+)", world.command(
+            *follower.place.inside(["ss", "-Htn", "state", "established", "dst",
+                                    self.leader.address(self.leader.peer_port)])))
+        self.leader.place.set_rules(self, ["ip saddr %s tcp sport %s drop" % (follower.host, port)])
+        follower.place.set_rules(self, ["tcp dport %s drop" % port])
+        for member in (self.leader, follower):
+            self.addCleanup(member.place.set_rules, self)
+        return follower
+
+    def lose_packets(self):
+        rule = "numgen random mod 100 < 20 drop"
+        for place in (self.clients, *(member.place for member in self.cluster.members)):
+            source = "" if place is self.leader.place else "ip saddr %s " % self.leader.host
+            place.set_rules(self, [source + rule])
+            self.addCleanup(place.set_rules, self)
+
+    def delay_syncs(self):
+        for member in self.cluster.members:
+            log = member.log_path + ".trace"
+            self.spawn(["strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync", "-e",
+                        "inject=fdatasync:delay_exit=1300ms", "-p", str(member.process.pid)])
+        for member in self.cluster.members:
+            eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
+
+    def test_packet_loss_at_the_leader(self):
+        self.start(LOSS_TTL)
+        self.lose_packets()
+        self.assert_locks_are_kept()
+
+    def test_a_forgotten_peer_connection(self):
+        self.start()
+        follower = self.forget_connection()
+        self.assert_locks_are_kept()
+        self.cluster.wait_writable(follower)
+
+    def test_slow_disks(self):
+        self.start()
+        self.delay_syncs()
+        self.assert_locks_are_kept()
+
+
+def main(build=lambda: None):
+    """Calls build() while there is a network, and runs the script's tests in namespaces."""
+    try:
+        if world.INSIDE not in os.environ:
+            build()
+        world.enter()
+    except (world.Impossible, unittest.SkipTest) as error:
+        print("skipped: %s\n0 passed, 0 failed, 1 skipped" % error)
+        sys.exit(0)
+    world.make_hub()
+    # Otherwise the bridge's address changes when a member leaves it.
+    world.command("ip", "link", "set", "hub", "address", "02:00:00:00:00:01")
+    report.main()
