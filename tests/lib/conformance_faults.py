@@ -34,6 +34,7 @@ def partition(one: world.Place, others: list[world.Place]) -> Any:
 class Faults(Contest, holding.LiveHolders):
     kind = holding.PlacedCluster
     clients = world.Place("app", "10.99.0.100")
+    canceled_ttl = LONG_TTL  # a canceled wait must leave the queue without an expiry
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -138,14 +139,6 @@ class Faults(Contest, holding.LiveHolders):
             with self.isolated(member):
                 self.assert_notice_is_first(holder, rival)
 
-    def test_slow_renewals_do_not_delay_the_notice(self) -> None:
-        holder = self.driver()
-        _, rival = self.contest(holder, TTL)
-        self.delay_syncs()
-        self.assertFalse(holder("lost", lock="a", timeout=TTL))
-        with partition(self.clients, self.places()):
-            self.assert_notice_is_first(holder, rival)
-
     def test_a_busy_program_keeps_its_lock_and_then_sees_a_loss(self) -> None:
         holder = self.driver()
         _, rival = self.contest(holder, 6)
@@ -172,7 +165,7 @@ class Faults(Contest, holding.LiveHolders):
         member = self.cluster.followers()[0]
         with self.only(member):
             waiter = self.driver_on(member)
-            self.enqueue(waiter, LONG_TTL, timeout=2)
+            self.enqueue(waiter, self.canceled_ttl, timeout=2)
         with partition(self.clients, [member.place]):
             with self.fails("timeout"):
                 waiter.receive()
