@@ -116,10 +116,10 @@ void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher)
     free_watcher(stream, watcher);
 }
 
-/* The gRPC status suits jetcd, which half-closes every stream that it abandons. It would
- * report OK as a second completion, but ignores an error on a closed watch. It retries an
- * unauthorized watch with a new token, and CANCELLED would stop that retry. In JSON, any
- * status but OK would add an error line. */
+/* jetcd half-closes every stream that it abandons. On a closed watch it ignores an error,
+ * but would report OK as a second completion. It retries an unauthorized watch: an error
+ * would stop or duplicate the retry, and OK reports a false completion. Such a stream
+ * therefore ends only if streams are scarce. In JSON, an error would add a line. */
 void watch_stream_end_if_unused(struct watch_stream *stream)
 {
     struct call *call = stream->call;
@@ -129,9 +129,11 @@ void watch_stream_end_if_unused(struct watch_stream *stream)
     }
     if (wire_is_local(call->stream)) {
         call_finish(call);
-    } else {
-        call_fail_text(call, stream->unauthorized ? GRPC_UNAVAILABLE : GRPC_CANCELLED,
+    } else if (!stream->unauthorized) {
+        call_fail_text(call, GRPC_CANCELLED,
                        "kvd: the watch stream is half-closed and has no watchers");
+    } else if (call->flow->n_streams > stream->node->config->max_streams / 2) {
+        call_finish(call);
     }
 }
 

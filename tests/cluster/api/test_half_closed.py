@@ -1,5 +1,5 @@
 #!/usr/bin/env tests/tools/python
-"""A half-closed stream ends exactly when it can produce no more responses."""
+"""A half-closed stream that can produce no more responses does not exhaust its connection."""
 
 import contextlib
 import http.client
@@ -71,7 +71,7 @@ class HalfClosed(unittest.TestCase):
             else:
                 self.assert_ends(stream)
 
-    def test_a_lost_permission_ends_the_stream_and_a_denied_watch_may_be_retried(self) -> None:
+    def test_a_lost_permission_ends_the_stream_and_denied_watches_leave_room(self) -> None:
         api = self.connect(self.cluster.login("reader"))
         self.cluster.kvctl("user", "grant-role", "reader", "app")
         stream = api.stream(WATCH)
@@ -83,11 +83,17 @@ class HalfClosed(unittest.TestCase):
         self.assertIn("permission denied", stream.read(SECONDS).cancel_reason)
         self.assert_ends(stream)
 
-        stream = api.stream(WATCH)
-        stream.send(create_request={"key": b"k"})
-        self.assertIn("permission denied", stream.read(SECONDS).cancel_reason)
-        stream.send_all()
-        self.assert_ends(stream, grpc.StatusCode.UNAVAILABLE)
+        denied = []
+        for _ in range(3 * LIMIT):
+            stream = api.stream(WATCH)
+            stream.send(create_request={"key": b"k"})
+            self.assertIn("permission denied", stream.read(SECONDS).cancel_reason)
+            stream.send_all()
+            if len(denied) < LIMIT // 2:
+                self.assertRaises(TimeoutError, stream.wait_end, 1)
+                denied.append(stream)
+            else:
+                self.assert_ends(stream, grpc.StatusCode.OK)
 
     def test_the_other_bidirectional_streams_answer_and_end(self) -> None:
         api = self.connect()
