@@ -136,6 +136,7 @@ class Faults(Contest, holding.LiveHolders):
             holder = self.driver_on(member)
             _, rival = self.contest(holder, TTL)
             self.assertFalse(holder("lost", lock="a", timeout=TTL / 2))  # it has renewed
+            holder.send("lost", lock="a")
             with self.isolated(member):
                 self.assert_notice_is_first(holder, rival)
 
