@@ -42,6 +42,8 @@ class FakeMember(grpc.GenericRpcHandler):
                 "succession": None if rank is None else {"rank": rank}}
 
     def service(self, details):
+        if details.method == "/kvd.v1.History/NewRequestID":
+            return grpc.unary_unary_rpc_method_handler(lambda *_: b"\n\x02id")
         fields = {"/etcdserverpb.KV/Range": self.read,
                   "/etcdserverpb.Auth/Authenticate": self.authenticate,
                   "/etcdserverpb.Cluster/MemberList": lambda *_: {},

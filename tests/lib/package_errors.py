@@ -54,6 +54,8 @@ class ScriptedServer(grpc.GenericRpcHandler):
 
     def service(self, details):
         handler = {"NewRequestID": lambda *_: b"\n\x02id", "Put": self.put,
+                   "MemberList": lambda *_: b"",
+                   "ListTimelines": lambda *_: b"\x12\x09\x09" + b"\x01" * 8,  # an origin
                    "Authenticate": lambda *_: b"\x12\x05token"}.get(details.method.split("/")[-1])
         return handler and grpc.unary_unary_rpc_method_handler(handler)
 

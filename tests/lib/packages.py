@@ -163,6 +163,10 @@ class Behavior(Fixture, Troubles):
             driver("lock", name, lock="c", wait=0, **third)
         with self.fails("rejected: .*another number of slots"):
             driver("lock", "slots", lock="d", slots=3)
+        with self.fails("rejected: .*at least 1"):
+            driver("lock", "n", slots=0)
+        with self.fails("rejected: .*cannot be combined"):
+            driver("lock", "n", slots=2, shared=True)
 
     def test_a_forced_release_is_reported_and_fences_every_write(self):
         name = "Größe 100%:+a/b/"
@@ -252,8 +256,6 @@ class Behavior(Fixture, Troubles):
         for reason, command in (
                 ("key is not provided", {"op": "put"}),
                 ("needs a name", {"op": "lock", "key": ""}),
-                ("at least 1", {"op": "lock", "key": "n", "slots": 0}),
-                ("cannot be combined", {"op": "lock", "key": "n", "slots": 2, "shared": True}),
                 ("positive", {"op": "lock", "key": "n", "ttl": 0})):
             with self.fails("rejected: .*" + reason):
                 driver(**command)

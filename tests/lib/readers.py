@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 
+from tests.harness import java
 from tests.lib import drivers
 
 TIMEOUTS_MS = [100 << doublings for doublings in range(8)]
@@ -27,6 +28,11 @@ def build_c():
 
 def build_go():
     return [drivers.build_go("reader")]
+
+
+def build_java():
+    java.build()
+    return java.command("Reader")
 
 
 def build_python():

@@ -83,6 +83,11 @@ class Go(TlsFiles, unittest.TestCase):
     build = readers.build_go
 
 
+class Java(TlsFiles, unittest.TestCase):
+    build = readers.build_java
+    test_a_stored_context_does_not_replace_the_empty_ca_of_a_login = None  # it reads no contexts
+
+
 class Python(TlsFiles, unittest.TestCase):
     build = readers.build_python
 

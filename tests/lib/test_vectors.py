@@ -1,5 +1,5 @@
 #!/usr/bin/env tests/tools/python
-"""libkvd and the Go and Python packages read kvctl's files as tests/vectors says."""
+"""libkvd and the Go, Java and Python packages read kvctl's files as tests/vectors says."""
 
 import codecs
 import json
@@ -83,6 +83,23 @@ class C(Vectors, unittest.TestCase):
 
 class Go(Vectors, unittest.TestCase):
     build = readers.build_go
+
+
+class Java(Vectors, unittest.TestCase):
+    """It opens only login directories, and does not support servers that report no rank."""
+
+    build = readers.build_java
+    test_contexts = None
+
+    def load(self, name):
+        """Moves the record of the context to its login directory."""
+        for vector in super().load(name):
+            record = vector.get("files", {}).get("contexts.json-recoveries/app")
+            if "open" in vector:
+                yield vector
+            elif record is not None and vector["sees"]["rank"] is not None:
+                yield dict(vector, open=self.login, files={"login/recovery.json": record},
+                           bom=["login/recovery.json"] if "bom" in vector else [])
 
 
 class Python(Vectors, unittest.TestCase):
