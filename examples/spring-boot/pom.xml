@@ -12,7 +12,6 @@
   <version>1</version>
   <properties>
     <java.version>17</java.version>
-    <excluded.source>**/ScheduledJob.java</excluded.source>
   </properties>
   <dependencies>
     <dependency>
@@ -30,48 +29,19 @@
       <version>4.3.0</version>
     </dependency>
     <dependency>
-      <groupId>io.etcd</groupId>
-      <artifactId>jetcd-core</artifactId>
-      <version>0.8.5</version>
+      <!-- Run mvn install in cli/java first. -->
+      <groupId>kvd</groupId>
+      <artifactId>kvd</artifactId>
+      <version>0.9.0</version>
     </dependency>
   </dependencies>
   <build>
     <finalName>app</finalName>
     <plugins>
       <plugin>
-        <artifactId>maven-compiler-plugin</artifactId>
-        <configuration>
-          <excludes>
-            <exclude>${excluded.source}</exclude>
-          </excludes>
-        </configuration>
-      </plugin>
-      <plugin>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-maven-plugin</artifactId>
       </plugin>
     </plugins>
   </build>
-  <profiles>
-    <!-- mvn package -Pshedlock adds the scheduled job. -->
-    <profile>
-      <id>shedlock</id>
-      <properties>
-        <excluded.source>none</excluded.source>
-        <shedlock.version>7.9.0</shedlock.version>
-      </properties>
-      <dependencies>
-        <dependency>
-          <groupId>net.javacrumbs.shedlock</groupId>
-          <artifactId>shedlock-spring</artifactId>
-          <version>${shedlock.version}</version>
-        </dependency>
-        <dependency>
-          <groupId>net.javacrumbs.shedlock</groupId>
-          <artifactId>shedlock-provider-etcd-jetcd</artifactId>
-          <version>${shedlock.version}</version>
-        </dependency>
-      </dependencies>
-    </profile>
-  </profiles>
 </project>

@@ -370,11 +370,11 @@ class SpringBoot(WebApplication):
         self.check_configuration_and_fencing()
 
 
-class ShedLock(Case):
+class SpringJob(Case):
     kind = AppCluster
 
     def test_one_instance_at_a_time_runs_the_job(self) -> None:
-        jar = build_spring_boot("shedlock", "-Pshedlock")
+        jar = build_spring_boot("spring-job")
         instances = [self.start_java(jar, ports.take()) for _ in range(2)]
         for instance in instances:
             instance.wait_line("Started Application", SECONDS)

@@ -1,60 +1,42 @@
 package example;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
-import static java.util.concurrent.TimeUnit.SECONDS;
 
-import io.etcd.jetcd.ByteSequence;
-import io.etcd.jetcd.Client;
-import io.etcd.jetcd.op.Cmp;
-import io.etcd.jetcd.op.CmpTarget;
-import io.etcd.jetcd.op.Op;
-import io.etcd.jetcd.options.PutOption;
-import io.etcd.jetcd.support.Observers;
+import java.io.IOException;
 import java.io.InputStream;
+import java.time.Duration;
+import kvd.Kvd;
+import kvd.Lock;
+import kvd.LockBusyException;
+import kvd.LockLostException;
 import org.springframework.http.ResponseEntity;
 import org.springframework.web.bind.annotation.PutMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** Writes /app/result only under the lock /app/jobs. After an exception the outcome is unknown. */
+/** Writes text to /app/result under the lock /app/jobs. After a 500, the outcome is unknown. */
 @RestController
 class FencedWrite {
-    private static final ByteSequence LOCK = ByteSequence.from("/app/jobs", UTF_8);
-    private static final ByteSequence KEY = ByteSequence.from("/app/result", UTF_8);
-    private static final long TTL_SECONDS = 10;
-    private static final long TIMEOUT_SECONDS = 15; // jetcd's calls have no timeout of their own
+    private static final Duration WAIT = Duration.ofSeconds(15);
+    private static final Duration TTL = Duration.ofSeconds(10);
 
-    private final Client client;
+    private final Kvd kvd;
 
-    FencedWrite(Client client) {
-        this.client = client;
+    FencedWrite(Kvd kvd) {
+        this.kvd = kvd;
     }
 
     @PutMapping("/")
-    ResponseEntity<String> put(InputStream body) throws Exception {
-        var leases = client.getLeaseClient();
-        long lease = leases.grant(TTL_SECONDS).get(TIMEOUT_SECONDS, SECONDS).getID();
-        try (var renewals = leases.keepAlive(lease, Observers.observer(response -> {}))) {
-            return write(lease, body)
-                    ? ResponseEntity.ok("written")
-                    : ResponseEntity.status(409).body("nothing was written");
-        } finally {
-            leases.revoke(lease); // releases the lock; if that fails, the lease expires
+    ResponseEntity<String> put(InputStream body) throws IOException, InterruptedException {
+        boolean written = false;
+        try (Lock lock = kvd.tryLock("/app/jobs", WAIT, TTL)) {
+            String value = new String(body.readAllBytes(), UTF_8); // the work, which may take long
+            lock.put("/app/result", value);
+            written = true;
+        } catch (LockBusyException | LockLostException e) {
+            if (!written) { // a loss after the write does not undo it
+                return ResponseEntity.status(409).body("nothing was written");
+            }
         }
-    }
-
-    private boolean write(long lease, InputStream body) throws Exception {
-        var lock = client.getLockClient().lock(LOCK, lease).get(TIMEOUT_SECONDS, SECONDS).getKey();
-        var held = client.getKVClient().get(lock).get(TIMEOUT_SECONDS, SECONDS).getKvs();
-        if (held.isEmpty()) {
-            return false;
-        }
-        long token = held.get(0).getCreateRevision(); // the fencing token
-
-        var value = ByteSequence.from(body.readAllBytes()); // the work, which may take long
-
-        return client.getKVClient().txn()
-                .If(new Cmp(lock, Cmp.Op.EQUAL, CmpTarget.createRevision(token)))
-                .Then(Op.put(KEY, value, PutOption.DEFAULT))
-                .commit().get(TIMEOUT_SECONDS, SECONDS).isSucceeded();
+        return ResponseEntity.ok("written");
     }
 }

@@ -1,37 +1,39 @@
 package example;
 
-import io.etcd.jetcd.Client;
-import net.javacrumbs.shedlock.core.LockProvider;
-import net.javacrumbs.shedlock.provider.etcd.jetcd.EtcdLockProvider;
-import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
-import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
-import org.springframework.context.annotation.Bean;
-import org.springframework.context.annotation.Configuration;
-import org.springframework.scheduling.annotation.EnableScheduling;
+import kvd.Kvd;
+import kvd.Lock;
+import kvd.LockBusyException;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.stereotype.Component;
 
-/**
- * Runs on one instance at a time. ShedLock neither renews nor fences this lock, so the job must end
- * within lockAtMostFor. Only mvn package -Pshedlock compiles this file.
- */
+/** Runs on one instance at a time, however long it takes, and completes at most once per period. */
 @Component
-public class ScheduledJob {
-    @Scheduled(cron = "*/2 * * * * *")
-    @SchedulerLock(name = "report")
-    public void run() throws InterruptedException {
-        long start = System.currentTimeMillis();
-        Thread.sleep(1000); // the work
-        System.out.println("job ran from " + start + " to " + System.currentTimeMillis());
+class ScheduledJob {
+    private static final long PERIOD_MS = 2000;
+    private static final String LAST_RUN = "/app/last-report";
+
+    private final Kvd kvd;
+
+    ScheduledJob(Kvd kvd) {
+        this.kvd = kvd;
     }
 
-    @Configuration
-    @EnableScheduling
-    @EnableSchedulerLock(defaultLockAtMostFor = "20s")
-    static class Locking {
-        @Bean
-        LockProvider lockProvider(Client client) {
-            return new EtcdLockProvider(client);
+    @Scheduled(fixedRate = PERIOD_MS)
+    void run() throws InterruptedException {
+        try (Lock lock = kvd.tryLock("/app/report")) {
+            long start = System.currentTimeMillis();
+            long last = lock.get(LAST_RUN).map(Long::parseLong).orElse(0L);
+            if (start / PERIOD_MS <= last / PERIOD_MS) {
+                return; // another instance has completed this period's run
+            }
+            for (int step = 0; step < 10; step++) {
+                lock.check();
+                Thread.sleep(100); // the work
+            }
+            lock.put(LAST_RUN, Long.toString(start));
+            System.out.println("job ran from " + start + " to " + System.currentTimeMillis());
+        } catch (LockBusyException e) {
+            // Another instance is running the job.
         }
     }
 }
