@@ -1,8 +1,8 @@
 #!/usr/bin/env tests/tools/python
 """Runs the programs under examples/ against one member, with kvctl as the competing client.
 
-LANGUAGES selects the examples. Those in Go, Java and Node.js first download etcd's clients, which
-needs a network and about a minute: make interop.
+LANGUAGES selects the examples. Those in Go and Node.js first download etcd's clients, which
+needs a network and about a minute: make interop. tests/lib/test_java_project.py runs Java's.
 """
 
 import os
@@ -187,16 +187,6 @@ class Go(Examples, unittest.TestCase):
 
     def command(self, name):
         return [os.path.join(self.folder, "bin", name)]
-
-
-class Java(Examples, LoginExample, unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.folder = build("java", ["mvn", "-q", "-B", "package"])
-
-    def command(self, name):
-        classes = "%s/target/classes:%s/target/lib/*" % (self.folder, self.folder)
-        return ["java", "-cp", classes, name.capitalize()]
 
 
 class Node(LoginExample, unittest.TestCase):
