@@ -33,7 +33,8 @@ def read(path: str | pathlib.Path) -> str:
 def public_api() -> str:
     listing = subprocess.check_output(
         ["javap", "-protected", *sorted(java.CLASSES.glob("**/*.class"))], text=True)
-    return "".join(re.findall(r"^public .*?^}\n", listing, re.M | re.S)).replace(" synchronized", "")
+    classes = re.findall(r"^public .*?^}\n", listing, re.M | re.S)
+    return "".join(classes).replace(" synchronized", "")
 
 
 class Library(unittest.TestCase):

@@ -6,6 +6,7 @@ import io.etcd.jetcd.api.LeaseGrantRequest;
 import io.etcd.jetcd.api.LeaseGrantResponse;
 import io.etcd.jetcd.api.LeaseKeepAliveResponse;
 import io.etcd.jetcd.api.RangeResponse;
+import io.grpc.Grpc;
 import io.grpc.HandlerRegistry;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
@@ -38,6 +39,10 @@ final class FakeMember extends HandlerRegistry {
 
         void end(Status status) {
             stream.close(status, new Metadata());
+        }
+
+        Object client() {
+            return stream.getAttributes().get(Grpc.TRANSPORT_ATTR_REMOTE_ADDR);
         }
 
         String header(String name) {

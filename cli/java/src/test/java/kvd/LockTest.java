@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.google.protobuf.ByteString;
 import io.etcd.jetcd.KV;
 import java.time.Duration;
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
@@ -53,11 +54,14 @@ class LockTest extends ClientFixture {
         var locks = List.of(kvd().lock("a", LONG), kvd().lock("b", LONG));
         locks.forEach(lock -> lock.onLost(new FutureTask<>(unblock::get)));
         first().answer("Range", FakeMember.key(FakeMember.TOKEN + 1));
-        for (Lock lock : locks) {
-            awaitLoss(lock, "another client");
-            assertThrows(LockLostException.class, lock::close);
+        try {
+            for (Lock lock : locks) {
+                awaitLoss(lock, "another client");
+                assertThrows(LockLostException.class, lock::close);
+            }
+        } finally {
+            unblock.complete(null);
         }
-        unblock.complete(null);
     }
 
     @Test
@@ -110,6 +114,7 @@ class LockTest extends ClientFixture {
     @Test
     void waitersWatchesAndWritesLeaveStreamsForRenewals() throws Exception {
         int count = 3 * FakeMember.STREAM_LIMIT;
+        kvd().setTimeout(LONG);
         KV keys = kvd().etcd().getKVClient();
         var watches = kvd().etcd().getWatchClient();
         Lock lock = kvd().lock("a", Duration.ofSeconds(12));
@@ -124,9 +129,12 @@ class LockTest extends ClientFixture {
             keys.put(KEY, KEY);
             inThread(() -> lock.put("key", "value"));
         }
+        await(() -> first().open("Put") >= Threads.MAX_CALLS);
         first().calls("LeaseKeepAlive").clear();
         first().next("LeaseKeepAlive");
         assertTrue(lock.isHeld());
+        var clients = first().calls("Put").stream().map(FakeMember.Call::client).toList();
+        assertTrue(Collections.frequency(clients, clients.get(0)) <= Threads.MAX_CALLS);
     }
 
     @Test
