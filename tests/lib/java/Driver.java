@@ -218,7 +218,8 @@ final class Driver {
     }
 
     public static void main(String[] args) throws IOException {
-        var driver = new Driver(args.length == 2 ? Kvd.connect(args[0]) : Kvd.connect(login(args)));
+        var driver = new Driver(
+                args.length == 2 ? Kvd.connectPlaintext(args[0]) : Kvd.connect(login(args)));
         new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines()
                 .forEach(line -> System.out.println(driver.answer(line)));
         System.exit(0);

@@ -31,7 +31,7 @@ class FencedTest {
                 "--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl);
         command.environment().clear(); // it may name the configuration of a real member
         member = command.redirectError(ProcessBuilder.Redirect.INHERIT).start();
-        kvd = Kvd.connect(url); // the first call waits for the member
+        kvd = Kvd.connectPlaintext(url); // the first call waits for the member
     }
 
     @AfterEach

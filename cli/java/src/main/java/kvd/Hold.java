@@ -49,6 +49,17 @@ final class Hold {
                 .findFirst().orElse(KeyValue.getDefaultInstance());
     }
 
+    ByteString inspectRequest() {
+        return Message.EMPTY.with(Field.LOCK_INSPECT_REQUEST_NAME, name).bytes();
+    }
+
+    /** Whether a reply to inspectRequest names this hold as the holder. */
+    boolean leadsQueue(ByteString reply) {
+        Message first = Message.of(reply).message(Field.LOCK_INSPECT_RESPONSE_LINE);
+        return first.flag(Field.LOCK_HOLD_GRANTED) && first.number(Field.LOCK_HOLD_TOKEN) == token
+                && first.number(Field.LOCK_HOLD_LEASE) == lease;
+    }
+
     String name() {
         return name;
     }
@@ -73,18 +84,23 @@ final class Hold {
         return renewed.get();
     }
 
+    /** The earliest time at which the lease can expire. */
+    long expiry() {
+        return renewed() + ttlMs;
+    }
+
     void extend(long sent) {
         renewed.accumulateAndGet(sent, Math::max);
     }
 
     /** Whether the lease leaves a holder the time to stop its work. */
     boolean hasMargin() {
-        return Threads.now() < renewed() + ttlMs - Math.min(ttlMs / 5, MAX_MARGIN_MS);
+        return Threads.now() < expiry() - Math.min(ttlMs / 5, MAX_MARGIN_MS);
     }
 
     /** Reads the clock, because the control thread may not have run since a pause. */
     boolean isAlive() {
-        if (token == 0 ? Threads.now() >= renewed() + ttlMs : !hasMargin()) {
+        if (token == 0 ? Threads.now() >= expiry() : !hasMargin()) {
             lose("its lease could not be renewed in time");
         }
         return !end.isDone();

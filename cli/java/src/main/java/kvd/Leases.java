@@ -8,6 +8,7 @@ import io.etcd.jetcd.api.LeaseKeepAliveResponse;
 import io.etcd.jetcd.api.LeaseRevokeRequest;
 import io.grpc.Status;
 import java.util.ArrayDeque;
+import java.util.Comparator;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
@@ -23,7 +24,9 @@ final class Leases {
     private static final long RETRY_MS = 200;
     private static final long CALL_TIMEOUT_MS = 30_000;
     private static final long VERIFY_MS = 1000;
-    private static final int MAX_VERIFYING = 16; // with MAX_CALLS, below a member's 64 streams
+    // With MAX_CALLS and a probe, these fit into the 64 streams that a member adds to its limit.
+    private static final int MAX_VERIFYING = 16;
+    private static final int EXTRA_RENEWALS = 14;
 
     private final Route route;
     private final Calls calls;
@@ -58,14 +61,14 @@ final class Leases {
         return hold;
     }
 
-    /** Returns false if the cluster no longer had the hold. It cannot be interrupted. */
+    /** Returns false if the hold was gone before its lease could expire. It ignores interrupts. */
     boolean release(Hold hold) {
         var request = Message.EMPTY.with(Field.RELEASE_REQUEST_NAME, hold.name())
                 .with(Field.RELEASE_REQUEST_LEASE, hold.lease())
                 .with(Field.RELEASE_REQUEST_HOLD, Hold.ID);
         try {
             return Message.of(remove(hold, "kvd.v1.Lock/Release", request.bytes()).join())
-                    .flag(Field.RELEASE_RESPONSE_RELEASED);
+                    .flag(Field.RELEASE_RESPONSE_RELEASED) || Threads.now() >= hold.expiry();
         } catch (CompletionException e) {
             threads.warn("the lock " + hold.name() + " may stay until its lease expires: "
                     + e.getCause().getMessage());
@@ -90,8 +93,22 @@ final class Leases {
         schedules.keySet().removeIf(hold -> !hold.isAlive());
         Connection connection = route.connection();
         if (connection != null) {
-            schedules.values().forEach(schedule -> schedule.tick(connection));
+            renewDue(connection);
+            schedules.values().forEach(Schedule::queueVerification);
             verifyNext();
+        }
+    }
+
+    /** The most urgent goes first. Those without a stream wait for a later tick. */
+    private void renewDue(Connection connection) {
+        int open = connection.openRenewals();
+        var due = schedules.values().stream().filter(schedule -> schedule.isDue(connection))
+                .sorted(Comparator.comparingLong(schedule -> schedule.hold.expiry())).toList();
+        for (Schedule schedule : due) {
+            if (open < schedule.renewalLimit(connection)) {
+                schedule.renew(connection, Threads.now());
+                open++;
+            }
         }
     }
 
@@ -119,6 +136,8 @@ final class Leases {
     private final class Schedule {
         private final Hold hold;
         private Connection renewedOn;
+        private Connection verifiedOn;
+        private Future<?> renewal;
         private long nextAttempt;
         private long nextVerification = Threads.now() + VERIFY_MS;
 
@@ -126,25 +145,34 @@ final class Leases {
             this.hold = hold;
         }
 
-        void tick(Connection connection) {
+        boolean isDue(Connection connection) {
             long now = Threads.now();
-            if (now >= hold.renewed() + hold.ttlMs() / RENEWALS_PER_TTL
-                    && (now >= nextAttempt || connection != renewedOn)) {
-                renew(connection, now);
-            }
-            if (hold.token() != 0 && now >= nextVerification) {
+            return now >= hold.renewed() + hold.ttlMs() / RENEWALS_PER_TTL
+                    && (now >= nextAttempt || connection != renewedOn);
+        }
+
+        /** Waiters leave half of the streams to holders, and repetitions another quarter. */
+        int renewalLimit(Connection connection) {
+            int streams = connection.streamLimit() + EXTRA_RENEWALS;
+            boolean repeats = connection == renewedOn && !renewal.isDone();
+            return streams - (hold.token() == 0 ? streams / 2 : 0) - (repeats ? streams / 4 : 0);
+        }
+
+        void queueVerification() {
+            if (hold.token() != 0 && Threads.now() >= nextVerification) {
                 toVerify.add(this);
                 nextVerification = Long.MAX_VALUE;
             }
         }
 
         /** All members may be slow, so a late renewal stays open while it is repeated. */
-        private void renew(Connection connection, long sent) {
+        void renew(Connection connection, long sent) {
             renewedOn = connection;
             nextAttempt = sent + hold.ttlMs() / ATTEMPTS_PER_TTL;
             var request = LeaseKeepAliveRequest.newBuilder().setID(hold.lease()).build();
             // A stream with one request and one response is a unary call on the wire.
             var call = connection.call(Connection.RENEW, request.toByteString(), CALL_TIMEOUT_MS);
+            renewal = call;
             call.whenCompleteAsync((reply, error) -> {
                 if (error != null) {
                     nextAttempt = Math.min(nextAttempt, Threads.now() + RETRY_MS);
@@ -157,17 +185,26 @@ final class Leases {
             }, threads.control());
         }
 
-        /** Finds a forced release or a restore. Unlike a watch, a read needs no history. */
+        /**
+         * Finds a forced release. A new connection may lead to a restored cluster, where the key
+         * can be waiting behind an earlier holder again, so the first read is of the queue.
+         */
         void verify(Connection connection) {
-            var call = connection.call(Calls.RANGE, hold.rangeRequest(), CALL_TIMEOUT_MS);
+            boolean readsQueue = connection != verifiedOn;
+            var call = readsQueue
+                    ? connection.call(Calls.INSPECT, hold.inspectRequest(), CALL_TIMEOUT_MS)
+                    : connection.call(Calls.RANGE, hold.rangeRequest(), CALL_TIMEOUT_MS);
             verifying++;
             call.whenCompleteAsync((reply, error) -> {
                 verifying--;
                 nextVerification = Threads.now() + VERIFY_MS;
                 if (error != null) {
                     loseIfFinal("its key cannot be read: ", error);
-                } else if (hold.findKey(reply).getCreateRevision() != hold.token()) {
-                    hold.lose("another client released it, or its lease ended");
+                } else if (readsQueue ? hold.leadsQueue(reply)
+                        : hold.findKey(reply).getCreateRevision() == hold.token()) {
+                    verifiedOn = connection;
+                } else {
+                    hold.lose("another client, a restore or the end of its lease took it away");
                 }
                 verifyNext();
             }, threads.control());

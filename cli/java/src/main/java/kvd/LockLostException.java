@@ -2,7 +2,7 @@ package kvd;
 
 import io.grpc.Status;
 
-/** The lock, or the position in its wait queue, is gone. The call wrote nothing. */
+/** The lock or the queue position is gone. This call wrote nothing; earlier writes remain. */
 public final class LockLostException extends KvdException {
     private static final long serialVersionUID = 1;
 

@@ -1,5 +1,7 @@
 package kvd;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
 import com.google.protobuf.ByteString;
 import io.etcd.jetcd.api.KeyValue;
 import io.grpc.Status;
@@ -8,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Semaphore;
 
 /** Waits for one lock on the application's thread, and keeps its position through failovers. */
 final class Waiter {
@@ -20,15 +23,17 @@ final class Waiter {
     private final Hold hold;
     private final Calls calls;
     private final StreamPool pool;
+    private final Semaphore reads; // shared, so that waiters do not crowd out other calls
     private final long until; // when the member ends the wait
     private final long deadline; // when the client stops expecting its answer
     private boolean hasWaited;
     private KeyValue position = KeyValue.getDefaultInstance(); // as last seen in the queue
 
-    Waiter(Hold hold, Calls calls, StreamPool pool, long until) {
+    Waiter(Hold hold, Calls calls, StreamPool pool, Semaphore reads, long until) {
         this.hold = hold;
         this.calls = calls;
         this.pool = pool;
+        this.reads = reads;
         this.until = until;
         deadline = until == FOREVER ? FOREVER : calls.deadline() + waitMs();
     }
@@ -117,6 +122,9 @@ final class Waiter {
     /** A repeated Acquire would put a waiter back that an operator has removed meanwhile. */
     private void verifyPosition() throws InterruptedException {
         hasWaited = true;
+        if (!reads.tryAcquire(PAUSE_MS, MILLISECONDS)) {
+            return;
+        }
         long limit = Math.min(deadline, Threads.now() + VERIFY_TIMEOUT_MS);
         try {
             KeyValue found = hold.findKey(
@@ -128,6 +136,8 @@ final class Waiter {
             }
         } catch (UnavailableException e) {
             // The next verification, or that of the grant, makes up for this one.
+        } finally {
+            reads.release();
         }
     }
 
@@ -136,8 +146,7 @@ final class Waiter {
      * last forced release, so any that is newer than the vanished position counts.
      */
     private void checkNotRemoved(long limit) throws InterruptedException {
-        var request = Calls.Request.read("kvd.v1.Lock/Inspect",
-                Message.EMPTY.with(Field.LOCK_INSPECT_REQUEST_NAME, hold.name()).bytes());
+        var request = Calls.Request.read(Calls.INSPECT, hold.inspectRequest());
         Message forced = Message.of(calls.run(request, limit))
                 .message(Field.LOCK_INSPECT_RESPONSE_LAST_FORCED);
         long since = Message.of(position.getValue()).number(Field.LOCK_RECORD_SINCE_MS);

@@ -46,7 +46,7 @@ abstract class ClientFixture {
     @BeforeEach
     void connect() throws InterruptedException {
         second.handle("MemberList", call -> call.end(NO_LEADER));
-        kvd = Kvd.connect(first.endpoint() + "," + second.endpoint());
+        kvd = Kvd.connectPlaintext(first.endpoint() + "," + second.endpoint());
         kvd.lock("connected", LONG).close();
         first.next("LeaseRevoke");
         List.of("LeaseGrant", "Acquire", "Release").forEach(method -> first.calls(method).clear());

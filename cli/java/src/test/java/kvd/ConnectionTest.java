@@ -79,7 +79,7 @@ class ConnectionTest {
         assertEquals("[a_b:1, [::1]:2, c:2379]",
                 Endpoint.parseList("a_b:1, http://[::1]:2/,c").toString());
         for (String bad : List.of("", "a,,b", "a:0", "a:65536", "::1", "/etc/kvd", "https://a:1")) {
-            assertThrows(IllegalArgumentException.class, () -> Kvd.connect(bad), bad);
+            assertThrows(IllegalArgumentException.class, () -> Kvd.connectPlaintext(bad), bad);
         }
     }
 }

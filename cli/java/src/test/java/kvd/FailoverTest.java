@@ -20,6 +20,16 @@ class FailoverTest extends ClientFixture {
     }
 
     @Test
+    void aRestoreThatPutsTheKeyBehindAnotherIsALoss() throws Exception {
+        Lock lock = kvd().lock("a", LONG);
+        first().next("Range");
+        second().claim(1, 1);
+        second().answer("Inspect", FakeMember.queue(FakeMember.TOKEN - 1));
+        failOver();
+        awaitLoss(lock, "restore");
+    }
+
+    @Test
     void anotherClusterIsRefused() throws Exception {
         Lock lock = kvd().lock("a", LONG);
         second().claim(2, 0);

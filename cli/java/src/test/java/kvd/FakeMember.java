@@ -55,13 +55,14 @@ final class FakeMember extends HandlerRegistry {
     private Server server;
 
     FakeMember() {
-        for (String method : List.of("MemberList", "NewRequestID", "LeaseRevoke", "Inspect", "Put",
+        for (String method : List.of("MemberList", "NewRequestID", "LeaseRevoke", "Put",
                 "DeleteRange", "Txn")) {
             answer(method, ByteString.EMPTY);
         }
         handle("LeaseGrant", FakeMember::grantLease);
         answer("LeaseKeepAlive", renewal(1));
         answer("Acquire", grant(TOKEN));
+        answer("Inspect", queue(TOKEN));
         answer("Range", key(TOKEN));
         answer("Release", Message.EMPTY.with(Field.RELEASE_RESPONSE_RELEASED, 1).bytes());
         claim(1, 0);
@@ -85,6 +86,12 @@ final class FakeMember extends HandlerRegistry {
     static ByteString key(long token) {
         var key = KeyValue.newBuilder().setLease(LEASE).setCreateRevision(token);
         return RangeResponse.newBuilder().addKvs(key).build().toByteString();
+    }
+
+    static ByteString queue(long token) {
+        var holder = Message.EMPTY.with(Field.LOCK_HOLD_TOKEN, token)
+                .with(Field.LOCK_HOLD_GRANTED, 1).with(Field.LOCK_HOLD_LEASE, LEASE);
+        return Message.EMPTY.with(Field.LOCK_INSPECT_RESPONSE_LINE, holder.bytes()).bytes();
     }
 
     void start(int port) {

@@ -2,6 +2,7 @@ package kvd;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -13,6 +14,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 class LockTest extends ClientFixture {
@@ -68,6 +70,33 @@ class LockTest extends ClientFixture {
     void aReleaseReportsALossThatWasNotNoticed() throws Exception {
         first().answer("Release", ByteString.EMPTY);
         assertThrows(LockLostException.class, kvd().lock("a")::close);
+    }
+
+    @Test
+    void anExpiryDuringTheReleaseIsNoLoss() throws Exception {
+        first().hang("LeaseKeepAlive");
+        first().hang("Release");
+        Lock lock = kvd().lock("a", TTL);
+        long expiry = Threads.now() + TTL.toMillis();
+        first().next("LeaseKeepAlive");
+        var closing = CompletableFuture.runAsync(lock::close);
+        await(() -> Threads.now() >= expiry);
+        first().next("Release").reply(ByteString.EMPTY);
+        assertNull(closing.get());
+    }
+
+    @Test
+    void slowCallsOfWaitersLeaveStreamsForAHolder() throws Exception {
+        List.of("Acquire", "Range", "LeaseKeepAlive").forEach(first()::hang);
+        var waiters = Stream.generate(() -> inThread(() -> kvd().lock("b", TTL)))
+                .limit(FakeMember.STREAM_LIMIT).toList();
+        waiters.forEach(waiter -> assertFails(LockLostException.class, waiter));
+        var clients = first().calls("LeaseKeepAlive").stream().map(call -> call.client()).toList();
+        assertTrue(Collections.frequency(clients, clients.get(0)) < FakeMember.STREAM_LIMIT);
+
+        first().answer("Acquire", FakeMember.grant(FakeMember.TOKEN));
+        first().answer("LeaseKeepAlive", FakeMember.renewal(0));
+        awaitLoss(kvd().lock("a", TTL), "revoked"); // its renewal has reached the member
     }
 
     @Test

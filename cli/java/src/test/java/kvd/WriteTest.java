@@ -43,7 +43,8 @@ class WriteTest extends ClientFixture {
         for (var outcome : outcomes.entrySet()) {
             var put = kvd().etcd().getKVClient().put(KEY, KEY);
             var ids = new HashSet<String>();
-            for (Status status : List.of(Status.UNAVAILABLE, NO_LEADER, outcome.getKey())) {
+            Status reset = Status.RESOURCE_EXHAUSTED; // gRPC's code for ENHANCE_YOUR_CALM
+            for (Status status : List.of(reset, NO_LEADER, outcome.getKey())) {
                 var attempt = first().next("Put");
                 ids.add(Objects.requireNonNull(attempt.header("kvd-request-id")));
                 attempt.end(status);
