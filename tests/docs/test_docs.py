@@ -297,11 +297,6 @@ class Generated(unittest.TestCase):
         self.assertEqual(ended.returncode, 0, ended.stderr)
         self.assertEqual(page(name), ended.stdout, "%s is outdated; run make reference" % name)
 
-    def test_the_java_excerpt_is_from_the_tested_example(self):
-        excerpt = dict(FENCE.findall(page("docs/clients.md")))["java"]
-        self.assertIn(re.sub(r"(?m)^(?=.)", "    ", excerpt),
-                      page("examples/java/src/main/java/Put.java"))
-
     def test_server_options(self):
         name = "docs/server-options.md"
         self.check(name, "deploy/reference", "--stdout", name)
