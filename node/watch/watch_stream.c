@@ -119,17 +119,17 @@ void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher)
 /* jetcd half-closes every stream that it abandons. On a closed watch it ignores an error,
  * but would report OK as a second completion. It retries an unauthorized watch: an error
  * would stop or duplicate the retry, and OK reports a false completion. Such a stream
- * therefore ends only if streams are scarce. In JSON, an error would add a line. */
+ * therefore ends only if streams are scarce. A JSON response stays open, because a script
+ * that repeats a denied watch would otherwise spin. */
 void watch_stream_end_if_unused(struct watch_stream *stream)
 {
     struct call *call = stream->call;
 
-    if (call == NULL || !stream->half_closed || stream->n > 0) {
+    if (call == NULL || !stream->half_closed || stream->n > 0 ||
+        wire_is_local(call->stream)) {
         return;
     }
-    if (wire_is_local(call->stream)) {
-        call_finish(call);
-    } else if (!stream->unauthorized) {
+    if (!stream->unauthorized) {
         call_fail_text(call, GRPC_CANCELLED,
                        "kvd: the watch stream is half-closed and has no watchers");
     } else if (call->flow->n_streams > stream->node->config->max_streams / 2) {

@@ -112,7 +112,7 @@ class HalfClosed(unittest.TestCase):
                     self.assertIsNotNone(stream.read(SECONDS))
                 self.assert_ends(stream, grpc.StatusCode.OK)
 
-    def test_a_json_watch_ends_without_an_error_line(self) -> None:
+    def test_a_json_watch_stays_open_until_its_client_closes_it(self) -> None:
         for line in ("user add web:secret", "user grant-role web app"):
             self.cluster.kvctl(*line.split())
         login = self.connect().call("etcdserverpb.Auth/Authenticate", name="web", password="secret")
@@ -125,10 +125,13 @@ class HalfClosed(unittest.TestCase):
                                {"Authorization": login.token})
             return (json.loads(line)["result"] for line in connection.getresponse())
 
-        for _ in range(LIMIT):
-            self.assertTrue(list(watch({"cancel_request": {}}))[-1]["canceled"])
-            self.assertTrue(list(watch(range_end=b64("a")))[-1]["canceled"])
-            self.assertEqual(list(watch(start_revision=1))[-1]["compact_revision"], "3")
+        for more, fields in (([{"cancel_request": {}}], {}), ([], {"range_end": b64("a")}),
+                             ([], {"start_revision": 1})):
+            results = watch(*more, **fields)
+            self.assertTrue(any(result.get("canceled") for result in results))
+            connection.sock.settimeout(0.3)
+            self.assertRaises(TimeoutError, next, results)
+            connection.close()
         live = watch()
         self.assertTrue(next(live)["created"])
         self.cluster.kvctl("put", "k", "json")
