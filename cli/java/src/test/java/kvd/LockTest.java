@@ -73,6 +73,21 @@ class LockTest extends ClientFixture {
     }
 
     @Test
+    void aShutdownHookWaitsForTheReleaseOfAnotherThread() throws Exception {
+        first().hang("Release");
+        Lock lock = kvd().lock("a", LONG);
+        var closing = CompletableFuture.runAsync(lock::close);
+        var release = first().next("Release");
+        var hook = new Thread(lock::close);
+        hook.start();
+        hook.join(300);
+        assertTrue(hook.isAlive());
+        release.reply(Message.EMPTY.with(Field.RELEASE_RESPONSE_RELEASED, 1).bytes());
+        hook.join();
+        assertNull(closing.get());
+    }
+
+    @Test
     void anExpiryDuringTheReleaseIsNoLoss() throws Exception {
         first().hang("LeaseKeepAlive");
         first().hang("Release");
