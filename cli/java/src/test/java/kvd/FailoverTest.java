@@ -30,6 +30,18 @@ class FailoverTest extends ClientFixture {
     }
 
     @Test
+    void anElectionCostsNoFurtherHandshakes() throws Exception {
+        Lock lock = kvd().lock("a", LONG);
+        second().calls("MemberList").clear();
+        first().stop();
+        await(() -> second().calls("MemberList").size() >= 8);
+        failOver();
+        lock.put("key", "value");
+        var clients = second().calls("MemberList").stream().map(call -> call.client());
+        assertEquals(2, clients.distinct().count()); // one for calls, and one for streams
+    }
+
+    @Test
     void anotherClusterIsRefused() throws Exception {
         Lock lock = kvd().lock("a", LONG);
         second().claim(2, 0);
