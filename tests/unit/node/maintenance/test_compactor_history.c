@@ -292,11 +292,14 @@ Test(history, a_sudden_shortage_keeps_the_history_that_fits)
 {
     set_limits(30, 2 * GIB);
     write_for_days(28, VALUE_MAX);
+    for (int i = 0; i < 100; i++) {
+        write_bytes("/app/small", 1);
+    }
 
-    leave_beyond_reserve(leader_number() % n_members + 1, 4 * 5 * MIB, 40000);
+    leave_beyond_reserve(leader_number() % n_members + 1, 4 * 5 * MIB, 60000);
 
     cr_expect_lt(old_bytes(), 5 * (int64_t)MIB);
-    check_reports(7 * DAY_MS);
+    check_reports(6 * DAY_MS);
 }
 
 Test(history, a_full_disk_does_not_cost_a_history_that_would_free_nothing)
