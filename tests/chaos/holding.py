@@ -44,9 +44,9 @@ class PlacedCluster(AppCluster):
     member_type = PlacedMember
 
 
-class LiveHolders:
-    """A test class provides start(ttl). It sets `cluster`, `leader` and `holders`, which has a
-    function for each holder's name that returns whether the lock was lost."""
+class Faults:
+    """A test class sets `cluster`, `leader` and `holders`, which has a function for each holder's
+    name that returns whether the lock was lost."""
 
     clients = world.Hub()
 
@@ -75,7 +75,11 @@ class LiveHolders:
         for place in (self.clients, *(member.place for member in self.cluster.members)):
             source = "" if place is self.leader.place else "ip saddr %s " % self.leader.host
             place.set_rules(self, [source + rule])
-            self.addCleanup(place.set_rules, self)
+        self.addCleanup(self.heal)
+
+    def heal(self):
+        for place in (self.clients, *(member.place for member in self.cluster.members)):
+            place.set_rules(self)
 
     def delay_syncs(self):
         for member in self.cluster.members:
@@ -84,6 +88,10 @@ class LiveHolders:
                         "inject=fdatasync:delay_exit=1300ms", "-p", str(member.process.pid)])
         for member in self.cluster.members:
             eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
+
+
+class LiveHolders(Faults):
+    """A test class provides start(ttl), which sets those attributes."""
 
     def test_packet_loss_at_the_leader(self):
         self.start(LOSS_TTL)
