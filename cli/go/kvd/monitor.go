@@ -21,9 +21,12 @@ type proclamation struct {
 
 // follow calls check whenever the keys may have changed. A lock that is held only briefly needs no watch.
 func (l *Lock) follow(ctx context.Context, keys span, check func(context.Context)) {
-	if !sleep(ctx, watchPause) {
-		return
+	if sleep(ctx, watchPause) {
+		l.followNow(ctx, keys, check)
 	}
+}
+
+func (l *Lock) followNow(ctx context.Context, keys span, check func(context.Context)) {
 	changes := l.client.subscribe(keys, nil)
 	defer changes.close()
 	for changes.await(ctx) {

@@ -6,6 +6,7 @@ package kvd
 import (
 	"context"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -14,6 +15,9 @@ import (
 )
 
 const removedReason = "it was removed from the queue by another client"
+
+// shortWait is how long a waiter that knows its position does without a watch.
+const shortWait = time.Second
 
 var errRemoved = failure{kindResult, removedReason}
 
@@ -26,10 +30,21 @@ type position struct {
 
 type invoker func(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error
 
-// followPosition runs until the wait ends.
+// followPosition runs until the wait ends. Once the position is known, a repeated call and a grant
+// both check for a removal, and the watch only reports it sooner. A serializable read suffices to
+// learn the position, but not to conclude that the hold is gone.
 func (h *hold) followPosition(ctx context.Context) {
 	l := h.lock
-	l.follow(ctx, prefixSpan(l.ownKey()), func(ctx context.Context) {
+	if !sleep(ctx, watchPause) {
+		return
+	}
+	if found, _, _ := h.findPosition(ctx, l.ask, true); found != nil {
+		h.seen.CompareAndSwap(nil, found)
+		if !sleep(ctx, shortWait) {
+			return
+		}
+	}
+	l.followNow(ctx, prefixSpan(l.ownKey()), func(ctx context.Context) {
 		if removed, _ := h.wasRemoved(ctx, l.ask); removed {
 			l.lose(removedReason)
 		}
@@ -41,7 +56,7 @@ func (h *hold) followPosition(ctx context.Context) {
 // a lock, so any that is newer than a vanished position counts.
 func (h *hold) wasRemoved(ctx context.Context, invoke invoker) (bool, error) {
 	seen := h.seen.Load()
-	found, cluster, err := h.findPosition(ctx, invoke)
+	found, cluster, err := h.findPosition(ctx, invoke, false)
 	if err != nil {
 		return false, err
 	}
@@ -62,10 +77,11 @@ func (h *hold) wasRemoved(ctx context.Context, invoke invoker) (bool, error) {
 }
 
 // findPosition returns nil if the hold is not in the queue.
-func (h *hold) findPosition(ctx context.Context, invoke invoker) (_ *position, cluster uint64, err error) {
+func (h *hold) findPosition(ctx context.Context, invoke invoker, serializable bool) (_ *position, cluster uint64, err error) {
 	var res pb.RangeResponse
 	keys := prefixSpan(h.lock.ownKey())
-	if err := invoke(ctx, rangeMethod, &pb.RangeRequest{Key: []byte(keys.key), RangeEnd: []byte(keys.end)}, &res); err != nil {
+	req := &pb.RangeRequest{Key: []byte(keys.key), RangeEnd: []byte(keys.end), Serializable: serializable}
+	if err := invoke(ctx, rangeMethod, req, &res); err != nil {
 		return nil, 0, err
 	}
 	cluster = clusterOf(&res)
