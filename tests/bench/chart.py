@@ -1,83 +1,127 @@
 #!/usr/bin/python3
-"""Draws the README's chart of kvd's throughput relative to etcd from a benchmark run.
+"""Prints the tables of the benchmarks page and draws the README's chart, for tests/bench/peers/run.
 
-    tests/bench/chart.py build/bench/results.json build/bench/throughput.svg
+    tests/bench/chart.py RESULTS.jsonl CHART.svg
 
-The chart needs every workload in BARS, without errors, for both systems. After any other run
-there is no chart, so that it cannot show only the favorable results or those of an earlier run.
+The chart needs at least five rounds of every workload on every system. After any other run there
+is no chart, so that it cannot show only the favorable results or those of an earlier run.
 """
 
 import json
 import statistics
 import sys
+from collections import defaultdict
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
-Rounds = dict[str, list[dict[str, Any]]]  # by system; each round has its results by workload
-
-UNCACHED = ", 4 MiB cache"  # a variant of kvd alone, compared with etcd's plain workload
-BARS = {
-    "target: put 256 B, 64": "Puts of 256 bytes",
-    "target: Kubernetes mix, TLS": "Kubernetes' requests, mutual TLS",
-    "target: get 1 MiB, 4": "Reads of 1 MiB",
-    "target: list 20,000 x 4 KiB": "Lists of 80 MB, cached",
-    "target: list 20,000 x 4 KiB" + UNCACHED: "Lists of 80 MB, uncached",
-    "target: stream 20,000 x 4 KiB" + UNCACHED: "Streamed lists of 80 MB, uncached",
-    "target: put 100 KiB, 16": "Puts of 100 KiB",
-}
-WIDTH, LEFT, RIGHT, TOP, ROW = 740, 270, 60, 60, 28
+Results = dict[tuple[str, str, str], list[float]]  # the rounds of a workload, figure and system
 
 
-def rate(rounds: Rounds, system: str, workload: str) -> float:
-    """The median rate. Raises LookupError if the workload did not run or had errors."""
-    results = [one.get(workload) for one in rounds.get(system, [])]
-    rates = [one["per_second"] for one in results if one and not one["errors"]]
-    if not rates or len(rates) < len(results) or min(rates) <= 0:
-        raise LookupError(f"{system} has no result for {workload!r}")
-    return float(statistics.median(rates))
+class Row(NamedTuple):
+    label: str
+    workload: str
+    figure: str = "per_second"
+    scale: float = 1
 
 
-def ratios(rounds: Rounds) -> dict[str, float]:
-    return {label: rate(rounds, "kvd", name) / rate(rounds, "etcd", name.removesuffix(UNCACHED))
-            for name, label in BARS.items()}
+SYSTEMS = {"kvd": "#1f6fc5", "etcd": "#8c959f", "ZooKeeper": "#d98a2b"}
+RATES = [
+    Row("Puts, 1 client", "put 1"),
+    Row("Puts, 64 clients", "put 64"),
+    Row("Puts, 256 clients", "put 256"),
+    Row("Consistent reads, 64 clients", "consistent read 64"),
+    Row("Local reads, 64 clients", "local read 64"),
+    Row("Lock handoffs, 16 waiters", "lock 16"),
+    Row("Lock handoffs, 256 waiters", "lock 256"),
+]
+COSTS = [
+    Row("CPU time per put, µs", "put 64", "server_us"),
+    Row("Disk writes per put, bytes", "put 64", "disk_bytes"),
+    Row("Memory of a member, MiB", "put 64", "resident_mib"),
+    Row("1,000 idle locks, % of a core", "idle holders", "server_us", 1e-4),
+    Row("1,000 idle locks, kB/s to disk", "idle holders", "disk_bytes", 1e-3),
+    Row("Killed leader, pause in ms", "killed leader", "pause_ms"),
+    Row("Frozen leader, pause in ms", "frozen leader", "pause_ms"),
+]
+PANELS = {"Per second (more is better)": RATES, "Cost (less is better)": COSTS}
+MIN_ROUNDS = 5
+PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT, ROW_HEIGHT, TOP = 430, 205, 165, 14, 54, 68
 
 
-def draw(bars: dict[str, float]) -> str:
-    scale = (WIDTH - LEFT - RIGHT) / max(1, *bars.values())
-    bottom = TOP + ROW * len(bars)
-    parity = f"{LEFT + scale:.0f}"
-    lines = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{bottom + 12}" '
-        'font-family="sans-serif" font-size="14" fill="#1f2328">',
-        '<rect width="100%" height="100%" fill="#fff"/>',
-        '<text x="12" y="24" font-weight="bold">Throughput of kvd relative to etcd</text>',
-        f'<text x="{parity}" y="{TOP - 12}" text-anchor="middle">etcd = 1</text>',
-    ]
-    for row, (label, ratio) in enumerate(bars.items()):
-        y, length = TOP + ROW * row, ratio * scale
-        color, digits = ("#2f6fb3", 1) if ratio >= 1 else ("#c9701c", 2)
+def load(path: Path) -> Results:
+    results: Results = defaultdict(list)
+    for line in map(json.loads, path.read_text(encoding="utf-8").splitlines()):
+        for figure, value in line["figures"].items():
+            results[line["workload"], figure, line["system"]].append(value)
+    return results
+
+
+def rounds_by_system(results: Results, row: Row) -> list[list[float]]:
+    return [[value * row.scale for value in results[row.workload, row.figure, system.lower()]]
+            for system in SYSTEMS]
+
+
+def rounded(value: float) -> str:
+    return f"{float(f'{value:.3g}'):,.0f}"
+
+
+def print_table(results: Results, title: str, rows: list[Row]) -> None:
+    print(f"| {title} | {' | '.join(SYSTEMS)} | kvd/etcd | kvd/ZooKeeper |\n|" + " --- |" * 6)
+    for row in rows:
+        systems = rounds_by_system(results, row)
+        if all(systems):
+            ours, *others = map(statistics.median, systems)
+            cells = [f"{rounded(statistics.median(one))} ({rounded(min(one))}–{rounded(max(one))})"
+                     for one in systems]
+            cells += [f"{ours / other:.2f}" if other >= 1 else "–" for other in others]
+            print(f"| {row.label} | {' | '.join(cells)} |")
+    print()
+
+
+def draw_row(results: Results, row: Row, x: int, y: int) -> list[str]:
+    """Each row has its own linear scale, which begins at zero."""
+    medians = [statistics.median(one) for one in rounds_by_system(results, row)]
+    lines = [f'<text x="{x - 8}" y="{y + 25}" text-anchor="end">{row.label}</text>']
+    for median, color in zip(medians, SYSTEMS.values()):
+        width = round(BAR_WIDTH * median / max(1, *medians), 1)
         lines += [
-            f'<text x="{LEFT - 8}" y="{y + 15}" text-anchor="end">{label}</text>',
-            f'<rect x="{LEFT}" y="{y}" width="{length:.0f}" height="20" fill="{color}"/>',
-            f'<text x="{LEFT + max(length, scale) + 6:.0f}" y="{y + 15}">'
-            f'{ratio:.{digits}f}×</text>',
-        ]
-    lines += [f'<path d="M{parity} {TOP - 6}V{bottom}" stroke="#1f2328" stroke-dasharray="4"/>',
-              "</svg>"]
-    return "\n".join(lines) + "\n"
+            f'<rect x="{x}" y="{y}" width="{width}" height="{BAR_HEIGHT - 2}" fill="{color}"/>',
+            f'<text x="{x + width + 4:.0f}" y="{y + 10}" font-size="12">{rounded(median)}</text>']
+        y += BAR_HEIGHT
+    return lines
+
+
+def draw(results: Results) -> str:
+    lines = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{PANEL_WIDTH * len(PANELS)}" '
+        f'height="{TOP + ROW_HEIGHT * max(map(len, PANELS.values()))}" '
+        'font-family="sans-serif" font-size="13" fill="#1f2328">',
+        '<rect width="100%" height="100%" fill="#fff"/>']
+    for index, (system, color) in enumerate(SYSTEMS.items()):
+        x = PANEL_WIDTH - 115 + 70 * index
+        lines += [f'<rect x="{x}" y="12" width="12" height="12" fill="{color}"/>',
+                  f'<text x="{x + 17}" y="23">{system}</text>']
+    for panel, (title, rows) in enumerate(PANELS.items()):
+        x = PANEL_WIDTH * panel + LABEL_WIDTH
+        lines.append(f'<text x="{x}" y="{TOP - 14}" font-weight="bold">{title}</text>')
+        for index, row in enumerate(rows):
+            lines += draw_row(results, row, x, TOP + ROW_HEIGHT * index)
+    return "\n".join([*lines, "</svg>\n"])
 
 
 def main() -> None:
     if len(sys.argv) != 3:
-        sys.exit("usage: tests/bench/chart.py RESULTS.json CHART.svg")
-    results, chart = map(Path, sys.argv[1:])
+        sys.exit("usage: tests/bench/chart.py RESULTS.jsonl CHART.svg")
+    chart = Path(sys.argv[2])
     chart.unlink(missing_ok=True)
-    try:
-        bars = ratios(json.loads(results.read_text(encoding="ascii"))["rounds"])
-    except LookupError as reason:
-        print(f"no chart: {reason}", file=sys.stderr)
-        return
-    chart.write_text(draw(bars), encoding="utf-8")
+    results = load(Path(sys.argv[1]))
+    for title, rows in PANELS.items():
+        print_table(results, title, rows)
+    for row in RATES + COSTS:
+        if min(map(len, rounds_by_system(results, row))) < MIN_ROUNDS:
+            print(f"no chart: {row.workload!r} has fewer than {MIN_ROUNDS} rounds", file=sys.stderr)
+            return
+    chart.write_text(draw(results), encoding="utf-8")
     print(f"wrote {chart}", file=sys.stderr)
 
 

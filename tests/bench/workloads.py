@@ -9,7 +9,7 @@ import threading
 import time
 import urllib.request
 
-from tests.bench import cores, measure, round_trips, zookeeper
+from tests.bench import cores, measure, round_trips
 from tests.bench.backups import back_up
 from tests.bench.changing import changing, replace_seconds
 from tests.bench.endurance import full_load
@@ -296,8 +296,6 @@ class Workload:
         self.is_filled = is_filled
 
     def runs_on(self, system):
-        if system == "zookeeper":
-            return self.name in zookeeper.WORKLOADS
         return self.system in (None, system) if system in ("kvd", "etcd") else self.released
 
 

@@ -11,6 +11,7 @@ import tempfile
 import unittest
 from xml.etree import ElementTree
 
+from tests.bench.chart import COSTS, RATES
 from tests.harness import ROOT, report
 from tests.harness.error_page import retry_classes
 from tests.runner import suites
@@ -215,38 +216,38 @@ class Guarantees(unittest.TestCase):
 
 
 class Chart(unittest.TestCase):
-    """tests/bench/chart.py, on three rounds in which etcd's rate is always 100."""
+    """tests/bench/chart.py, on five rounds in which kvd is between the other systems."""
 
     def setUp(self) -> None:
-        names = re.findall(r'^    "(target: .*?)"', read("tests/bench/chart.py"), re.M)
-        self.rounds = {
-            "etcd": [{name: {"per_second": 100, "errors": 0} for name in names} for _ in range(3)],
-            "kvd": [{name + variant: {"per_second": rate * factor, "errors": 0} for name in names
-                     for variant, factor in (("", 1), (", 4 MiB cache", 0.25))}
-                    for rate in (900, 200, 100)]}
+        self.lines = [
+            {"system": system, "workload": row.workload,
+             "figures": {row.figure: value * factor / row.scale}}
+            for value in (9000, 1234, 100, 2000, 500) for row in RATES + COSTS
+            for system, factor in (("zookeeper", 2), ("etcd", 0), ("kvd", 1))]
 
     def figures(self) -> list[str] | None:
-        """The ratios in the chart, which replaces an older one. None if there is no chart."""
+        """The numbers in the chart, which replaces an older one. None if there is no chart."""
         with tempfile.TemporaryDirectory() as folder:
             results, chart = folder + "/results.json", folder + "/chart.svg"
             for path in (results, chart):
                 with open(path, "w", encoding="ascii") as file:
-                    json.dump({"rounds": self.rounds}, file)
+                    file.writelines(json.dumps(line) + "\n" for line in self.lines)
             subprocess.run([os.path.join(ROOT, "tests/bench/chart.py"), results, chart],
                            capture_output=True, check=True, timeout=60)
             if not os.path.exists(chart):
                 return None
-            return [text for text in ElementTree.parse(chart).getroot().itertext() if "×" in text]
+            return [text for text in ElementTree.parse(chart).getroot().itertext()
+                    if re.fullmatch(r"[\d,]+", text)]
 
-    def test_bars_are_ratios_of_medians(self) -> None:
-        self.assertEqual(self.figures(), ["2.0×"] * 4 + ["0.50×"] * 2 + ["2.0×"])
+    def test_bars_are_the_medians_of_all_systems(self) -> None:
+        self.assertEqual(self.figures(), ["1,230", "0", "2,470"] * len(RATES + COSTS))
 
-    def test_a_run_with_errors_has_no_chart(self) -> None:
-        self.rounds["etcd"][1]["target: put 100 KiB, 16"]["errors"] = 1
+    def test_an_interrupted_run_has_no_chart(self) -> None:
+        self.lines.pop()
         self.assertIsNone(self.figures())
 
     def test_a_run_without_etcd_has_no_chart(self) -> None:
-        del self.rounds["etcd"]
+        self.lines = [line for line in self.lines if line["system"] != "etcd"]
         self.assertIsNone(self.figures())
 
 

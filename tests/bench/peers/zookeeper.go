@@ -1,0 +1,88 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+)
+
+// The timeouts are those of ZooKeeper's sample configuration. It syncs its log by default.
+const zooSettings = `tickTime=2000
+initLimit=10
+syncLimit=5
+maxClientCnxns=0
+clientPortListenBacklog=1024
+admin.enableServer=false
+clientPortAddress=%s
+clientPort=%d
+dataDir=%s
+`
+
+type zooKeeper struct{ classPath string }
+
+type zooClient struct{ *zk.Conn }
+
+func (s zooKeeper) command(c *cluster, index int) *exec.Cmd {
+	m := c.members[index]
+	settings := fmt.Sprintf(zooSettings, host, m.clientPort, m.directory)
+	for i, peer := range c.members {
+		settings += fmt.Sprintf("server.%d=%s:%d\n", i+1, address(peer.peerPort), peer.electionPort)
+	}
+	hosts := "127.0.0.1 localhost " + must(os.Hostname()) // a DNS lookup could delay an election
+	for name, text := range map[string]string{"zoo.cfg": settings, "myid": fmt.Sprint(index + 1), "hosts": hosts} {
+		check(os.WriteFile(filepath.Join(m.directory, name), []byte(text), 0o600))
+	}
+	// The heap limit is that of zkEnv.sh. A compiler thread that exited could not be measured.
+	return exec.Command("java", "-Xmx1000m", "-XX:-UseDynamicNumberOfCompilerThreads", "-Djdk.net.hosts.file=hosts",
+		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg")
+}
+
+func (zooKeeper) leads(address string) bool {
+	connection := must(net.Dial("tcp", address))
+	defer connection.Close()
+	check(connection.SetDeadline(time.Now().Add(sessionTTL)))
+	must(io.WriteString(connection, "srvr"))
+	return bytes.Contains(must(io.ReadAll(connection)), []byte("Mode: leader"))
+}
+
+func (zooKeeper) dial(address string) client {
+	connection, _, err := zk.Connect([]string{address}, sessionTTL, zk.WithLogger(log.New(io.Discard, "", 0)),
+		zk.WithMaxConnBufferSize(32<<10), zk.WithMaxBufferSize(32<<10)) // instead of 3 MiB per client
+	check(err)
+	return zooClient{connection}
+}
+
+func (c zooClient) put(key string) error {
+	_, err := c.Set("/"+key, []byte(value), -1)
+	if errors.Is(err, zk.ErrNoNode) {
+		_, err = c.Create("/"+key, []byte(value), 0, zk.WorldACL(zk.PermAll))
+	}
+	return err
+}
+
+// A sync asks the leader but no quorum, so even a consistent read is not linearizable.
+func (c zooClient) get(key string, consistent bool) error {
+	if consistent {
+		if _, err := c.Sync("/" + key); err != nil {
+			return err
+		}
+	}
+	_, _, err := c.Get("/" + key)
+	return err
+}
+
+func (c zooClient) mutex(name string) func() (func() error, error) {
+	lock := zk.NewLock(c.Conn, "/"+name, zk.WorldACL(zk.PermAll))
+	return func() (func() error, error) { return lock.Unlock, lock.Lock() }
+}
+
+func (c zooClient) close() { c.Close() }
