@@ -15,7 +15,7 @@ type usage struct {
 	serverUs, compilerUs, diskBytes float64
 	clientUs                        float64 // of this process
 	packets                         float64 // of the loopback interface
-	residentMiB                     float64 // of the largest member
+	residentMiB                     float64 // of the largest member, without mapped files
 }
 
 // field returns a number in a file, by its index among the words after a label.
@@ -39,9 +39,10 @@ func (c *cluster) usage() usage {
 		proc := fmt.Sprint("/proc/", m.process.Process.Pid)
 		u.serverUs += cpuMicroseconds(m.process.Process.Pid)
 		u.diskBytes += field(proc+"/io", "\nwrite_bytes:", 0)
-		u.residentMiB = max(u.residentMiB, field(proc+"/status", "VmRSS:", 0)/1024)
+		u.residentMiB = max(u.residentMiB, field(proc+"/status", "RssAnon:", 0)/1024)
 		for _, thread := range must(filepath.Glob(proc + "/task/*")) {
-			if name, err := os.ReadFile(thread + "/comm"); err == nil && strings.Contains(string(name), "Compiler") {
+			name, err := os.ReadFile(thread + "/comm")
+			if err == nil && strings.Contains(string(name), "Compiler") {
 				u.compilerUs += field(thread+"/schedstat", "", 0) / 1000
 			}
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,25 @@ dataDir=%s
 
 type zooKeeper struct{ classPath string }
 
-type zooClient struct{ *zk.Conn }
+type zooClient struct {
+	*zk.Conn
+	syncSent chan struct{}
+}
+
+// zooSocket reports when a sync is sent. ZooKeeper keeps a session's requests in order, so a read
+// can follow at once, as with Java's asynchronous client. The Go client has only blocking calls.
+type zooSocket struct {
+	net.Conn
+	syncSent chan struct{}
+}
+
+func (s zooSocket) Write(request []byte) (int, error) {
+	const opcodeOffset, opSync = 8, 9
+	if binary.BigEndian.Uint32(request[opcodeOffset:]) == opSync {
+		s.syncSent <- struct{}{}
+	}
+	return s.Conn.Write(request)
+}
 
 func (s zooKeeper) command(c *cluster, index int) *exec.Cmd {
 	m := c.members[index]
@@ -38,12 +57,14 @@ func (s zooKeeper) command(c *cluster, index int) *exec.Cmd {
 		settings += fmt.Sprintf("server.%d=%s:%d\n", i+1, address(peer.peerPort), peer.electionPort)
 	}
 	hosts := "127.0.0.1 localhost " + must(os.Hostname()) // a DNS lookup could delay an election
-	for name, text := range map[string]string{"zoo.cfg": settings, "myid": fmt.Sprint(index + 1), "hosts": hosts} {
+	files := map[string]string{"zoo.cfg": settings, "myid": fmt.Sprint(index + 1), "hosts": hosts}
+	for name, text := range files {
 		check(os.WriteFile(filepath.Join(m.directory, name), []byte(text), 0o600))
 	}
 	// The heap limit is that of zkEnv.sh. A compiler thread that exited could not be measured.
-	return exec.Command("java", "-Xmx1000m", "-XX:-UseDynamicNumberOfCompilerThreads", "-Djdk.net.hosts.file=hosts",
-		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg")
+	return exec.Command("java", "-Xmx1000m", "-XX:-UseDynamicNumberOfCompilerThreads",
+		"-Djdk.net.hosts.file=hosts", "-cp", s.classPath,
+		"org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg")
 }
 
 func (zooKeeper) leads(address string) bool {
@@ -55,10 +76,16 @@ func (zooKeeper) leads(address string) bool {
 }
 
 func (zooKeeper) dial(address string) client {
-	connection, _, err := zk.Connect([]string{address}, sessionTTL, zk.WithLogger(log.New(io.Discard, "", 0)),
+	syncSent := make(chan struct{}, 1)
+	dialer := func(network, address string, timeout time.Duration) (net.Conn, error) {
+		socket, err := net.DialTimeout(network, address, timeout)
+		return zooSocket{socket, syncSent}, err
+	}
+	connection, _, err := zk.Connect([]string{address}, sessionTTL, zk.WithDialer(dialer),
+		zk.WithLogger(log.New(io.Discard, "", 0)),
 		zk.WithMaxConnBufferSize(32<<10), zk.WithMaxBufferSize(32<<10)) // instead of 3 MiB per client
 	check(err)
-	return zooClient{connection}
+	return zooClient{connection, syncSent}
 }
 
 func (c zooClient) put(key string) error {
@@ -72,9 +99,8 @@ func (c zooClient) put(key string) error {
 // A sync asks the leader but no quorum, so even a consistent read is not linearizable.
 func (c zooClient) get(key string, consistent bool) error {
 	if consistent {
-		if _, err := c.Sync("/" + key); err != nil {
-			return err
-		}
+		go func() { must(c.Sync("/" + key)) }()
+		<-c.syncSent
 	}
 	_, _, err := c.Get("/" + key)
 	return err
