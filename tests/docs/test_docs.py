@@ -111,7 +111,7 @@ class Commands(unittest.TestCase):
 
     def test_readme(self):
         """The test's members replace those of deploy/up, which tests/tools/bare runs."""
-        text = re.sub(r"^(apt-get|git clone|cd|\./deploy/up|make down)\b.*\n", "",
+        text = re.sub(r"^(apt-get|\./deploy/up|\./tests/check|make down)\b.*\n", "",
                       page("README.md"), flags=re.MULTILINE)
         self.assertIn("build/kvctl get greeting", text)
         self.assertNotIn("apt-get", "".join(body for body, _ in blocks(text)))
@@ -123,15 +123,15 @@ class Commands(unittest.TestCase):
         folder = os.path.join(cluster.WORK, "docs-clone")
         shutil.rmtree(folder, ignore_errors=True)
         os.makedirs(folder)
-        text = page("README.md").replace("git clone URL ", "git clone -q '%s' " % ROOT)
-        text = re.sub(r"^apt-get\b.*\n", "", text, flags=re.MULTILINE)
+        text = re.sub(r"^\./tests/check\b.*\n", "", page("README.md"), flags=re.MULTILINE)
+        text = text.replace("\n./deploy/up", "\ngit clone -q '%s' kvd\ncd kvd\n./deploy/up" % ROOT)
         text = re.sub(r"^(\./deploy/up\b.*\n)",
                       r"\1export KVCTL_ENDPOINTS=$(deploy/cluster endpoints)\n", text,
                       flags=re.MULTILINE)
         self.assertIn("KVCTL_ENDPOINTS=$(", text)
         try:
             printed = [out for _, _, out in run_blocks(text, cluster.environment(), folder)]
-            self.assertIn("\nOK\ngreeting\nhello\n", printed[0])
+            self.assertIn("OK\ngreeting\nhello\n", printed[1])
             self.assertIn("m1 stopped\n", printed[-1])
         finally:
             run(os.path.join(folder, "kvd", "deploy", "cluster"), "down")
