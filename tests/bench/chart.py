@@ -62,7 +62,7 @@ def rounds_by_system(results: Results, row: Row) -> list[list[float]]:
 
 
 def rounded(value: float) -> str:
-    return f"{float(f'{value:.3g}'):,.0f}"
+    return f"{value if value < 100 else float(f'{value:.3g}'):,.0f}"
 
 
 def print_table(results: Results, title: str, rows: list[Row]) -> None:
