@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/watch/watch_census.h"
-#include "wire/in_process.h"
+#include "wire/wire.h"
 
 struct watch_stream *watch_stream_new(struct node *node, struct call *call)
 {

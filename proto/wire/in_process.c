@@ -6,8 +6,6 @@
  * wire_drop. They are read in runs, so a shared piece must consist of whole protobuf
  * fields. Finally wire_outcome returns the status and wire_forget frees the call.
  * Invalid metadata and oversized messages are reported in that status. */
-#include "wire/in_process.h"
-
 #include "api/status.h"
 #include "base/check.h"
 #include "wire/session.h"
