@@ -75,14 +75,24 @@ Test(lease_overload, renewals_pass_a_log_that_has_no_room_for_writes)
     expect_alive_then_expired();
 }
 
-/* More renewals than LIMIT_RENEW_BATCHES wait for their answers. */
+/* More renewals than LIMIT_RENEW_BATCHES wait for their answers, for longer than the TTL.
+ * After three seconds, the member ends the stream, and this client returns to it. */
 Test(lease_overload, a_follower_with_a_backlog_keeps_forwarding_renewals)
 {
+    int ended = 0;
+
     keep_at(follower, false);
     for (int i = 0; i < 300; i++) {
         keep(LEASE);
         run_stalled_ms(follower, 20);
+        if (keeper_ended) {
+            cr_assert_geq(i * 20, 2800, "%s", keeper_text);
+            cr_assert_eq(keeper_code, GRPC_UNAVAILABLE, "%s", keeper_text);
+            ended++;
+            keep_at(follower, false);
+        }
     }
+    cr_expect_gt(ended, 0);
     expect_alive_then_expired();
 }
 
