@@ -9,12 +9,12 @@ RELEASED is the tree of 0.7.0.
 import os
 import unittest
 
-from tests.compat.managed_versions import VersionedManagedCluster, kvctl_of
+from tests.compat.managed_versions import kvctl_of
+from tests.compat.note_scripts import NoteScripts
 from tests.compat.versions import released_server
 from tests.harness import report
 from tests.harness.cluster import SERVER, eventually
 from tests.harness.cutover import CHOSEN, LEASE, SECONDS, CutoverCase, Gate, Step
-from tests.harness.managed import run
 from tests.harness.process import Running
 
 STAGE = 3
@@ -23,24 +23,11 @@ NEEDS = ["servers", "released-c11b3cf7"]
 OLD = released_server()
 EARLIER, LATER = "1700000000", "1700000060"
 
-# A script has a directory and a prefix $P of its own. Only descriptor 3 is compared.
-PRELUDE = f"""
-mkdir -p "$DIR/conf"; cd "$DIR"; echo 1 >conf/a; exec 3>&1 >&2
-code() {{ "$@" && echo 0 >&3 || echo $? >&3; }}
-revision() {{ kvctl get $P/a -w json | jq .header.revision; }}
-job() {{ kvctl lock $P/$1 --once-per 8760h -- echo ran >&3; }}
+FUNCTIONS = f"""
 setting() {{ kvctl put $P/billing.period {EARLIER}; kvctl put $P/billing.period {LATER}; }}
-compact() {{ kvctl put $P/a 1; KVCTL_CONTEXTS_FILE=$ADMIN kvctl compaction $(revision); }}
+compact() {{ kvctl put $P/a 1; admin compaction $(revision); }}
 show() {{ kvctl get $P/billing.period --print-value-only >&3; }}
 load() {{ echo billing.period=$1 | kvctl load - --format properties --prefix $P $2; }}
-releases() {{
-    for i in 1 2; do echo $i >conf/a; kvctl import conf --prefix $P --release-id v$i; done
-}}
-hold() {{
-    lease=$(kvctl lease grant 600 | cut -d' ' -f2)
-    kvctl put $P/$1/$(printf %x 0x$lease) '' --lease $lease
-}}
-try() {{ code kvctl lock $P/$1 --try -- true; }}
 """
 
 # The script, its output with 0.7.0, and its output with this version.
@@ -52,8 +39,9 @@ SCRIPTS = (
     (f"job billing; load {EARLIER} --overwrite; job billing", "ran ran", "ran"),
     ("releases; hold releases/v1/b; code kvctl release delete $P v1 --force; try releases/v1/b",
      "0 0", "4 121"),
+    # Only 0.8.0 refused to delete the record of a finished job.
     ("releases; job releases/v1/b; code kvctl release delete $P v1 --force; job releases/v1/b",
-     "ran 0 ran", "ran 4"),
+     "ran 0 ran", "ran 0 ran"),
     # A setting can have the name and value of a job's record.
     (f"setting; load {EARLIER} --overwrite; show", EARLIER, EARLIER),
     (f"setting; compact; load {EARLIER} --overwrite; show", EARLIER, EARLIER),
@@ -73,27 +61,8 @@ SCRIPTS = (
 )
 
 
-class Cluster(unittest.TestCase):
-    server = SERVER
-
-    def setUp(self):
-        name = "notes-" + "-".join(self.id().split(".")[-2:])
-        self.cluster = self.enterContext(VersionedManagedCluster(name, 1, server=self.server))
-        self.cluster.start_and_wait().add_writer("app")
-        self.member, self.user = self.cluster.members[0], self.cluster.login("app")
-
-    def shell(self, script, name):
-        path = os.path.dirname(kvctl_of(self.server)) + os.pathsep + os.environ["PATH"]
-        return run(["bash", "-ec", PRELUDE + script], dict(
-            self.user.environment, PATH=path, P=f"app/{name}", DIR=f"{self.user.dir}/{name}",
-            ADMIN=self.member.contexts_file))
-
-    def test_scripts(self):
-        for number, (script, old, new) in enumerate(SCRIPTS):
-            with self.subTest(script):
-                done = self.shell(script, number)
-                self.assertEqual(" ".join(done.stdout.split()), old if self.server == OLD else new,
-                                 done.stderr)
+class Cluster(NoteScripts, unittest.TestCase):
+    functions, scripts = FUNCTIONS, SCRIPTS
 
     def test_stop_records(self):
         def listed():
