@@ -3,6 +3,7 @@
 import collections
 import concurrent.futures
 import contextlib
+import itertools
 import socket
 import threading
 import unittest
@@ -52,6 +53,32 @@ class Member(grpc.GenericRpcHandler):
         return grpc.unary_unary_rpc_method_handler(call)
 
 
+class SlowMember(Member):
+    """Answers a stream once, when it has all leases: a second sync would come too late."""
+
+    LEASES = 5
+
+    def __init__(self):
+        self.ids = itertools.count(1)
+        super().__init__()
+
+    def renew(self, requests, _):
+        ids = []
+        for request in requests:
+            ids.append(Message(request).integer(1))
+            if len(set(ids)) == self.LEASES:
+                yield from (encode((2, one), (3, 600)) for one in ids)
+                list(requests)
+
+    def service(self, details):
+        if "Grant" in details.method:
+            return grpc.unary_unary_rpc_method_handler(
+                lambda *_: encode((2, next(self.ids)), (3, 600)))
+        if "KeepAlive" in details.method:
+            return grpc.stream_stream_rpc_method_handler(self.renew)
+        return super().service(details)
+
+
 class Dials(unittest.TestCase):
     def setUp(self):
         for name in ("_links.DIAL_SECONDS", "_cluster.PATIENCE", "_renewer.PATIENCE"):
@@ -77,6 +104,17 @@ class Dials(unittest.TestCase):
         eventually("the renewals resume", lambda: renewer._line, SECONDS)
         # One for the calls and one for the renewals; the first member had one before.
         self.assertLessEqual(sum(len(member.peers) for member in members), 2 * len(members) + 1)
+
+    def test_a_stream_that_replaces_another_renews_every_lease_in_its_first_round(self):
+        member = SlowMember()
+        self.addCleanup(member.server.stop, None)
+        client = self.enterContext(kvd.Client(member.endpoint, timeout=SECONDS))
+        tenures = [client.lease(600)._core._tenure for _ in range(member.LEASES)]
+        renewer = tenures[0]._renewer
+        for _ in range(2):
+            last = max(tenure.sent for tenure in tenures)
+            renewer._loop.call_soon_threadsafe(renewer._seek)
+            eventually("all are renewed", lambda: all(one.sent > last for one in tenures), SECONDS)
 
     def test_renewals_connect_first_and_the_calls_follow_them(self):
         self.enterContext(unittest.mock.patch("kvd._renewer._HEAD_START_SECONDS", 600))

@@ -81,6 +81,10 @@ class Tenure:
             self._renewer.remove(self)
 
 
+def _urgency(tenure: Tenure) -> tuple[bool, float]:
+    return tenure.waiting, tenure.valid_until
+
+
 class _Line:
     """One stream on a connection of its own."""
 
@@ -234,7 +238,7 @@ class Renewer:
         return None
 
     def _most_urgent(self) -> Tenure:
-        return min(self._tenures, key=lambda tenure: (tenure.waiting, tenure.valid_until))
+        return min(self._tenures, key=_urgency)
 
     def _open(self) -> None:
         if not self._line:
@@ -350,8 +354,11 @@ class Renewer:
         line.sent.clear()
         stream = line.link.channel().stream(_KEEP_ALIVE, attempt.metadata(), receive)
         try:
-            for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
-                send(tenure)
+            # The first answer cancels the other streams with their renewals. On slow disks, no
+            # time would be left to send those again, so a new stream renews all that fit.
+            for tenure in unanswered or heapq.nsmallest(_WINDOW, self._tenures, key=_urgency):
+                if unanswered or line.has_room(tenure.waiting):
+                    send(tenure)
             while self._tenures:
                 while inbox:
                     await self._answered(line, attempt, inbox.popleft())
