@@ -28,6 +28,7 @@ trap 'kill $(jobs -p) || true' EXIT
 await() { for _ in $(seq 200); do "$@" && return; sleep 0.1; done; false; }
 has() { kvctl get $P/$1 --must-exist; }
 grant() { kvctl lease grant $1 | cut -d' ' -f2; }
+python() { PYTHONPATH=$(dirname "$(which kvctl)")/../cli/python /usr/bin/python3 -Bc "$1" >&3; }
 mirror() {
     export KVCTL_CONTEXTS_FILE=$ADMIN
     kvctl mirror --from-context $(kvctl context show | awk '$1 == "name" { print $2 }') \
@@ -60,6 +61,7 @@ SCRIPTS = (
      "code has b", "1 4", "1 4"),
     ("admin quota set $P/ --keys 1; kvctl put $P/a 1; code admin status; code admin doctor",
      "0 0", "0 0"),
+    ("python 'Settings = 1; from kvd import *; from kvd.aio import *; print(Settings)'", "1", "1"),
     # A mirror within one cluster still copies leased keys, but 0.8.0 also kept dead clients'.
     ("mirror; kvctl put $P/old/b 1 --lease $(grant 6); await has new/b; "
      "sleep 12; code has old/b", "0", "4"),
