@@ -236,6 +236,7 @@ static void call_begin(struct node *node, struct conn *conn, struct wire_call *s
     call->stream = stream;
     call->holds = 1;
     call->has_leader = metadata->has_leader;
+    call->background = metadata->background;
     call->token = metadata->token;
     call->traceparent = metadata->traceparent;
     call->from_gateway = metadata->from_gateway;

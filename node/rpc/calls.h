@@ -82,6 +82,7 @@ struct call {
     struct user_stream user_stream; /* registered if the call stays open */
     bool audited;    /* recorded even if other calls of its method are not */
     bool has_leader; /* the client wants an error when there is no leader */
+    bool background; /* no application waits for the response */
     bool is_stream;  /* may stay open for ever: ended first when the member stops */
     bool canceled; /* for ended: the client took the call back, or its deadline passed */
     bool disconnected;                /* for ended: the connection was lost */

@@ -130,6 +130,11 @@ static void take_has_leader(struct request *request, struct slice value)
     request->md.has_leader = slice_eq(value, slice_str("true"));
 }
 
+static void take_background(struct request *request, struct slice value)
+{
+    request->md.background = slice_eq(value, slice_str("true"));
+}
+
 /* An invalid or repeated field is ignored, as the specification requires. */
 static void take_traceparent(struct request *request, struct slice value)
 {
@@ -252,6 +257,7 @@ static const struct field {
     FIELD("client-api-version", 0, take_version),
     FIELD("traceparent", 0, take_traceparent),
     FIELD("grpcgateway-accept", 0, take_gateway),
+    FIELD("kvd-background", 0, take_background),
     FIELD("kvd-fence", 0, take_fence),
     FIELD("kvd-request-id", 0, take_request_id),
     FIELD("user-agent", 0, take_user_agent),
@@ -286,6 +292,7 @@ void request_init(struct request *request, size_t size_max)
     request->md.traceparent[0] = '\0';
     request->traced = false;
     request->md.has_leader = false;
+    request->md.background = false;
     request->md.bad_version = false;
     request->md.token = "";
     request->md.from_gateway = false;

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 )
 
 // fakeMember grants leases and answers reads. It counts its connections, and can delay their
@@ -31,6 +32,7 @@ type fakeMember struct {
 	accepted   atomic.Int32
 	refusals   atomic.Int32 // the number of calls that it still refuses
 	listed     atomic.Value // the URL of another member
+	renewal    atomic.Pointer[metadata.MD]
 }
 
 func startFake(t *testing.T) *fakeMember {

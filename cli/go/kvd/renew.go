@@ -12,12 +12,16 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 )
 
 const (
 	upkeepPause = 500 * time.Millisecond
 	listAge     = 3 * time.Second // after which the member list is read again
 )
+
+// background lets the member delay a renewal, so that it shares a sync with others.
+var background = grpc.PerRPCCredentials(headers{"kvd-background": "true"})
 
 // upkeep is guarded by Client.mu.
 type upkeep struct {
@@ -79,7 +83,7 @@ func (s *Session) renew(ctx context.Context, deadline time.Time) (instant, error
 			// A stream with one request and one response is a unary call on the wire.
 			r := &renewal{sent: instantNow()}
 			if err := late.invoke(ctx, "/etcdserverpb.Lease/LeaseKeepAlive", &pb.LeaseKeepAliveRequest{ID: s.lease},
-				&r.LeaseKeepAliveResponse); err != nil {
+				&r.LeaseKeepAliveResponse, background); err != nil {
 				failed <- err
 				return
 			}

@@ -171,7 +171,8 @@ final class Leases {
             nextAttempt = sent + hold.ttlMs() / ATTEMPTS_PER_TTL;
             var request = LeaseKeepAliveRequest.newBuilder().setID(hold.lease()).build();
             // A stream with one request and one response is a unary call on the wire.
-            var call = connection.call(Connection.RENEW, request.toByteString(), CALL_TIMEOUT_MS);
+            var call = connection.call(Connection.RENEW, request.toByteString(), CALL_TIMEOUT_MS,
+                    Map.of("kvd-background", "true")); // it may wait to share a sync
             renewal = call;
             call.whenCompleteAsync((reply, error) -> {
                 if (error != null) {

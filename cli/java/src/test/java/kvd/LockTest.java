@@ -27,6 +27,7 @@ class LockTest extends ClientFixture {
         Lock lock = kvd().lock("a", Duration.ofSeconds(12));
         var renewal = first().next("LeaseKeepAlive");
         long received = Threads.now();
+        assertEquals("true", renewal.header("kvd-background"));
         first().next("LeaseKeepAlive"); // it is repeated without an answer
         failOver();
         second().next("LeaseKeepAlive");
