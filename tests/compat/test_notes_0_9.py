@@ -15,7 +15,7 @@ from tests.compat.versions import released_server
 from tests.harness import ROOT, report
 from tests.harness.app_cluster import UserApi, api_of
 from tests.harness.client import Failed
-from tests.harness.cluster import Cluster
+from tests.harness.cluster import SERVER, Cluster
 from tests.harness.managed import SECONDS
 
 STAGE = 2
@@ -118,7 +118,8 @@ class Current(NoteScripts, unittest.TestCase):
         self.assertTrue(canceled.read(SECONDS).canceled)
         self.user.kvctl("put", "app/a", "1")
         self.assertEqual(live.read(SECONDS).events[0].kv.value, b"1")
-        self.expect(canceled.ended.wait(3), old=False, new=True)
+        ended = canceled.ended.wait(SECONDS if self.server == SERVER else 3)
+        self.expect(ended, old=False, new=True)
 
     def test_status_only_gains_fields(self):
         status, doctor = (set(json.loads(self.member.kvctl(command, "-w", "json").stdout))

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import socket
 import threading
+import time
 import unittest
 import unittest.mock
 
@@ -59,16 +60,17 @@ class SlowMember(Member):
     LEASES = 5
 
     def __init__(self):
-        self.ids = itertools.count(1)
+        self.ids, self.received = itertools.count(1), []
         super().__init__()
 
     def renew(self, requests, _):
         ids = []
         for request in requests:
             ids.append(Message(request).integer(1))
-            if len(set(ids)) == self.LEASES:
-                yield from (encode((2, one), (3, 600)) for one in ids)
-                list(requests)
+            self.received.append(ids[-1])
+            for one in ids if len(ids) == self.LEASES else ():
+                yield encode((2, one), (3, 600))
+                time.sleep(0.05)  # lets the client handle each answer separately
 
     def service(self, details):
         if "Grant" in details.method:
@@ -105,16 +107,30 @@ class Dials(unittest.TestCase):
         # One for the calls and one for the renewals; the first member had one before.
         self.assertLessEqual(sum(len(member.peers) for member in members), 2 * len(members) + 1)
 
-    def test_a_stream_that_replaces_another_renews_every_lease_in_its_first_round(self):
+    def test_a_new_stream_renews_every_lease_once_in_its_first_round(self):
+        def await_renewals():
+            eventually("all are renewed", lambda: all(one.sent > began for one in tenures), SECONDS)
+
+        self.enterContext(unittest.mock.patch("kvd._renewer._OPEN_SECONDS", 600))
+        self.enterContext(unittest.mock.patch("kvd._renewer.DIAL_SECONDS", 600))
         member = SlowMember()
         self.addCleanup(member.server.stop, None)
         client = self.enterContext(kvd.Client(member.endpoint, timeout=SECONDS))
-        tenures = [client.lease(600)._core._tenure for _ in range(member.LEASES)]
-        renewer = tenures[0]._renewer
-        for _ in range(2):
-            last = max(tenure.sent for tenure in tenures)
-            renewer._loop.call_soon_threadsafe(renewer._seek)
-            eventually("all are renewed", lambda: all(one.sent > last for one in tenures), SECONDS)
+        tenures = [client.lease(600)._core._tenure for _ in range(member.LEASES - 1)]
+        renewer, began = tenures[0]._renewer, tenures[-1].sent
+        call = renewer._loop.call_soon_threadsafe
+        call(renewer._seek)
+        eventually("the stream is open", lambda: member.received, SECONDS)
+        tenures.append(client.lease(600)._core._tenure)
+        granted = tenures[-1].sent
+        call(renewer._renew, tenures[-1])  # it becomes due during the search
+        eventually("it is renewed", lambda: tenures[-1].sent > granted, SECONDS)
+        await_renewals()
+
+        began = tenures[-1].sent
+        call(renewer._seek)  # replaces the stream
+        await_renewals()
+        self.assertEqual(member.received, 2 * [one.id for one in tenures])
 
     def test_renewals_connect_first_and_the_calls_follow_them(self):
         self.enterContext(unittest.mock.patch("kvd._renewer._HEAD_START_SECONDS", 600))

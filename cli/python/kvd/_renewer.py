@@ -104,6 +104,9 @@ class _Line:
         window = max(len(self.answers), _WAITERS_WINDOW_MIN) if waiting else _WINDOW
         return len(self.sent) < window
 
+    def is_renewing(self, tenure: Tenure) -> bool:
+        return any(one is tenure and sent > tenure.sent for sent, one in self.sent)
+
     def overdue(self) -> float:
         """When to look for another member; early enough to reach several within the TTL."""
         if not self.sent:
@@ -120,6 +123,7 @@ class Renewer:
         self._resting: dict[Tenure, None] = {}  # not due yet, in the order of their renewals
         self._due: list[tuple[bool, float, int, Tenure]] = []  # a heap
         self._line: Optional[_Line] = None  # the standing stream
+        self._offers: set[Callable[[Tenure], None]] = set()  # one for each open stream
         self._member: Optional[Member] = None  # that it last used
         self._search: Optional[Search] = None
         self._searched = -math.inf
@@ -226,6 +230,8 @@ class Renewer:
         if self._client_loop.is_closed():
             tenure.end("the event loop of its client was closed")
         heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
+        for offer in self._offers:
+            offer(tenure)
         if self._line:
             self._line.wake.set()
         self._open()
@@ -233,7 +239,8 @@ class Renewer:
     def _take_due(self, line: _Line) -> Optional[Tenure]:
         while self._due and line.has_room(self._due[0][0]):
             _, valid_until, _, tenure = heapq.heappop(self._due)
-            if valid_until == tenure.valid_until and not tenure.reason:
+            if valid_until == tenure.valid_until and not tenure.reason and \
+                    not line.is_renewing(tenure):
                 return tenure
         return None
 
@@ -350,15 +357,22 @@ class Renewer:
             line.sent.append((now(), tenure))
             stream.send(encode((1, tenure.id)))
 
+        def offer(tenure: Tenure) -> None:
+            """Each stream of a search carries every renewal, because the winner cancels the
+            others. On slow disks, no time would be left to send theirs again."""
+            if self._line is not line and line.has_room(tenure.waiting) and \
+                    not (tenure.reason or line.is_renewing(tenure)):
+                send(tenure)
+
         unanswered = [tenure for _, tenure in line.sent]  # by the previous stream
         line.sent.clear()
         stream = line.link.channel().stream(_KEEP_ALIVE, attempt.metadata(), receive)
         try:
-            # The first answer cancels the other streams with their renewals. On slow disks, no
-            # time would be left to send those again, so a new stream renews all that fit.
-            for tenure in unanswered or heapq.nsmallest(_WINDOW, self._tenures, key=_urgency):
-                if unanswered or line.has_room(tenure.waiting):
-                    send(tenure)
+            for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
+                send(tenure)
+            for tenure in heapq.nsmallest(_WINDOW, self._tenures, key=_urgency):
+                offer(tenure)
+            self._offers.add(offer)
             while self._tenures:
                 while inbox:
                     await self._answered(line, attempt, inbox.popleft())
@@ -374,6 +388,7 @@ class Renewer:
                     deadline = min(deadline, line.overdue())
                 await until(line.wake, deadline)
         finally:
+            self._offers.discard(offer)
             stream.cancel()
 
     async def _answered(self, line: _Line, attempt: Attempt, encoded: bytes | Failure) -> None:
