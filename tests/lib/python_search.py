@@ -132,6 +132,30 @@ class Dials(unittest.TestCase):
         await_renewals()
         self.assertEqual(member.received, 2 * [one.id for one in tenures])
 
+    def test_a_connection_that_cannot_close_delays_no_renewal_and_no_call(self):
+        """As when gRPC's last write goes to a host that has left the network."""
+        def hang(channel, close=grpc._channel.Channel.close):
+            closing.append(channel)
+            healed.wait(3 * SECONDS)
+            close(channel)
+
+        member, closing, healed = Member(), [], threading.Event()
+        self.addCleanup(member.server.stop, None)
+        dead, live = (self.enterContext(kvd.Client(member.endpoint, timeout=SECONDS))
+                      for _ in range(2))
+        first, second = (client.lease(600)._core._tenure for client in (dead, live))
+        call = first._renewer._loop.call_soon_threadsafe
+        call(first._renewer._open)
+        eventually("the stream is open", lambda: first._renewer._line, SECONDS)
+        self.enterContext(unittest.mock.patch("grpc._channel.Channel.close", hang))
+        self.addCleanup(healed.set)
+        threading.Thread(target=dead.close).start()
+        eventually("both event loops close a connection", lambda: len(closing) >= 2, SECONDS)
+        before = second.sent
+        call(second._renewer._renew, second)
+        eventually("the other lease is renewed", lambda: second.sent > before, SECONDS)
+        self.assertIsNone(live.get("key"))
+
     def test_renewals_connect_first_and_the_calls_follow_them(self):
         self.enterContext(unittest.mock.patch("kvd._renewer._HEAD_START_SECONDS", 600))
         self.enterContext(unittest.mock.patch("kvd._renewer._NOTICE_SECONDS", 600))

@@ -15,13 +15,14 @@ import grpc.aio
 
 from . import _fork
 from ._failure import Code, Failure
-from ._tasks import post, settle
+from ._tasks import in_thread, now, post, settle, settled
 
 Metadata = Sequence[tuple[str, str]]
 Options = Sequence[tuple[str, int | str]]
 Receiver = Callable[[bytes | Failure], None]
 
 _READ_AHEAD = 32  # responses that a thread may pass to a busy event loop
+_CLOSE_SECONDS = 2.0  # after which a channel finishes closing in the background
 
 
 class Stream(abc.ABC):
@@ -217,5 +218,17 @@ class ThreadChannel(Channel):
         return _ThreadStream(stub, metadata, receive)
 
     async def close(self) -> None:
-        with _fork.active():
-            self._channel.close()
+        """gRPC waits for pending writes, which a dead host can delay for minutes. Meanwhile the
+        event loop must renew leases and report their loss."""
+        def run() -> None:
+            try:
+                self._channel.close()
+            finally:
+                _fork.end(activity)
+
+        _fork.begin(activity := object())
+        try:
+            closed = in_thread(run)
+        except RuntimeError:  # no thread can start, as when the interpreter exits
+            return run()
+        await settled(closed, now() + _CLOSE_SECONDS)
