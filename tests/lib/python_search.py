@@ -1,5 +1,6 @@
 """How many connections a failover of the Python package opens, against scripted servers."""
 
+import asyncio
 import collections
 import concurrent.futures
 import contextlib
@@ -15,6 +16,7 @@ import grpc
 from tests.harness.cluster import eventually
 from tests.lib import drivers  # noqa: F401
 import kvd
+from kvd._links import Links
 from kvd._members import Members, parse
 from kvd._wire import Message, encode
 
@@ -155,6 +157,21 @@ class Dials(unittest.TestCase):
         call(second._renewer._renew, second)
         eventually("the other lease is renewed", lambda: second.sent > before, SECONDS)
         self.assertIsNone(live.get("key"))
+
+    def test_an_interrupted_close_still_closes_every_connection(self):
+        async def test():
+            links = Links(None, None, None)
+            links._open = [unittest.mock.Mock(close=close) for _ in range(3)]
+            with self.assertRaises(asyncio.TimeoutError):
+                await asyncio.wait_for(links.close(), 0.01)
+
+        async def close():
+            closing.append(True)
+            await asyncio.Event().wait()
+
+        closing = []
+        asyncio.run(test())
+        self.assertEqual(len(closing), 3)
 
     def test_renewals_connect_first_and_the_calls_follow_them(self):
         self.enterContext(unittest.mock.patch("kvd._renewer._HEAD_START_SECONDS", 600))

@@ -93,12 +93,14 @@ class Cluster:
                     break
         finally:
             tasks = self._tasks - {asyncio.current_task()}
-            await self.links.close()
-            self._wake_seekers()
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
-            _fork.note_closing()
+            try:
+                await self.links.close()
+            finally:
+                self._wake_seekers()
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)
+                _fork.note_closing()
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
         """Runs a background task until the client is closed."""

@@ -237,4 +237,6 @@ class Links:
         self.closed = True
         self._open += self._spares.take_all()
         while self._open:
-            await self._open.pop().close()
+            links, self._open = self._open, []
+            # Unlike gather, a canceled wait lets its tasks continue.
+            await asyncio.wait([asyncio.create_task(link.close()) for link in links])

@@ -361,7 +361,7 @@ class Renewer:
             """Each stream of a search carries every renewal, because the winner cancels the
             others. On slow disks, no time would be left to send theirs again."""
             if self._line is not line and line.has_room(tenure.waiting) and \
-                    not (tenure.reason or line.is_renewing(tenure)):
+                    not (tenure.why_lost() or line.is_renewing(tenure)):
                 send(tenure)
 
         unanswered = [tenure for _, tenure in line.sent]  # by the previous stream
