@@ -33,6 +33,7 @@ NEEDS = ["servers"]
 
 LIMIT = 60  # seconds for anything that is waited for
 LOST = 122
+LOAD_SAMPLES = threading.Semaphore(4)  # a member refuses further concurrent samples
 FOLDER = pathlib.Path(WORK, "environments")
 LIBRARY = FOLDER / "old_system.so"
 NUMBERS = itertools.count(1)
@@ -389,8 +390,9 @@ def watch_command(t: Trial) -> None:
 
 
 def top(t: Trial) -> None:
-    t.start("top", "--duration", "10ms")
-    t.exits(1 if t.env.loses_output() else 0)
+    with LOAD_SAMPLES:
+        t.start("top", "--duration", "10ms")
+        t.exits(1 if t.env.loses_output() else 0)
     assert t.env.loses_output() or "Sampled 1 member" in t.read("stdout")
 
 
