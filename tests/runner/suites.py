@@ -450,7 +450,7 @@ def frameworks(effort):
         return []
     command = [PYTHON, path("tests/interop/frameworks.py")]
     return [Suite("frameworks/" + name.lower(), command + [name], 1800)
-            for name in ("Gunicorn", "FastAPI", "Celery", "Uwsgi", "SpringBoot", "ShedLock")] + \
+            for name in ("Gunicorn", "FastAPI", "Celery", "Uwsgi", "SpringBoot", "SpringJob")] + \
         [script("frameworks/gevent", "tests/lib/gevent_check.py", 900),
          script("newest/grpcio", "tests/lib/grpcio_check.py", 900),
          script("newest/go_client", "tests/lib/go_newest.py", 1800)]
