@@ -109,7 +109,11 @@ class Dials(unittest.TestCase):
         # One for the calls and one for the renewals; the first member had one before.
         self.assertLessEqual(sum(len(member.peers) for member in members), 2 * len(members) + 1)
 
-    def test_a_new_stream_renews_every_lease_once_in_its_first_round(self):
+    def test_a_new_stream_renews_every_due_lease_once_in_its_first_round(self):
+        def make_due(*due):
+            for tenure in due:
+                renewer._renew_group(tenure)
+
         def await_renewals():
             eventually("all are renewed", lambda: all(one.sent > began for one in tenures), SECONDS)
 
@@ -121,18 +125,20 @@ class Dials(unittest.TestCase):
         tenures = [client.lease(600)._core._tenure for _ in range(member.LEASES - 1)]
         renewer, began = tenures[0]._renewer, tenures[-1].sent
         call = renewer._loop.call_soon_threadsafe
-        call(renewer._seek)
+        call(make_due, *tenures)
         eventually("the stream is open", lambda: member.received, SECONDS)
         tenures.append(client.lease(600)._core._tenure)
         granted = tenures[-1].sent
-        call(renewer._renew, tenures[-1])  # it becomes due during the search
+        call(make_due, tenures[-1])  # during the search
         eventually("it is renewed", lambda: tenures[-1].sent > granted, SECONDS)
         await_renewals()
 
         began = tenures[-1].sent
-        call(renewer._seek)  # replaces the stream
+        call(make_due, *tenures)
+        eventually("the stream stalls", lambda: len(member.received) >= 2 * member.LEASES, SECONDS)
+        call(renewer._seek)
         await_renewals()
-        self.assertEqual(member.received, 2 * [one.id for one in tenures])
+        self.assertEqual(member.received, 3 * [one.id for one in tenures])
 
     def test_a_connection_that_cannot_close_delays_no_renewal_and_no_call(self):
         """As when gRPC's last write goes to a host that has left the network."""

@@ -370,7 +370,8 @@ class Renewer:
         try:
             for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
                 send(tenure)
-            for tenure in heapq.nsmallest(_WINDOW, self._tenures, key=_urgency):
+            for tenure in heapq.nsmallest(_WINDOW, self._tenures - self._resting.keys(),
+                                          key=_urgency):
                 offer(tenure)
             self._offers.add(offer)
             while self._tenures:
