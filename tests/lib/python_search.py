@@ -119,6 +119,7 @@ class Dials(unittest.TestCase):
 
         self.enterContext(unittest.mock.patch("kvd._renewer._OPEN_SECONDS", 600))
         self.enterContext(unittest.mock.patch("kvd._renewer.DIAL_SECONDS", 600))
+        self.enterContext(unittest.mock.patch("kvd._search._REDIAL_SECONDS", 600))
         member = SlowMember()
         self.addCleanup(member.server.stop, None)
         client = self.enterContext(kvd.Client(member.endpoint, timeout=SECONDS))
