@@ -77,7 +77,9 @@ class Errors:
         driver = Driver(self.command, [server.endpoint], user)
         self.addCleanup(driver.close)
         found = {}
-        for name in names:
+        # After KEY_UNLISTED, a client may replace its connection in the background, which would
+        # interrupt a later write.
+        for name in sorted(names, key=lambda name: name == "KEY_UNLISTED"):
             try:
                 driver("put", name)
                 first, second = server.request_ids[name]
