@@ -23,7 +23,8 @@ struct blocks {
     } first[METHOD_NMETHODS], again[METHOD_NMETHODS];
 };
 
-void blocks_make(struct blocks *blocks, const char *authority, const char *token);
+void blocks_make(struct blocks *blocks, const char *authority, const char *token,
+                 bool background);
 
 /* Room for one call at a time. */
 struct slot {

@@ -100,6 +100,7 @@ const struct mode mode_hold = {
     .unit = "renewals",
     .help = "keep one lease alive on each connection",
     .lasting = true,
+    .background = true,
     .tick_ms = 1,
     .open = open_holding,
     .connected = connected,

@@ -46,6 +46,7 @@ struct mode {
     const char *unit; /* what n_done counts */
     const char *help;
     bool lasting;     /* any error ends the run: what was set up would be gone */
+    bool background;  /* it sends kvd-background, as kvd's libraries do */
     unsigned tick_ms; /* 0: the usual */
     void (*open)(struct load *load);
     void (*connected)(struct load *load, struct connection *c); /* make the first calls */

@@ -65,7 +65,8 @@ class SlowMember(Member):
         self.ids, self.received = itertools.count(1), []
         super().__init__()
 
-    def renew(self, requests, _):
+    def renew(self, requests, context):
+        self.metadata = dict(context.invocation_metadata())
         ids = []
         for request in requests:
             ids.append(Message(request).integer(1))
@@ -140,6 +141,7 @@ class Dials(unittest.TestCase):
         call(renewer._seek)
         await_renewals()
         self.assertEqual(member.received, 3 * [one.id for one in tenures])
+        self.assertEqual(member.metadata["kvd-background"], "true")
 
     def test_a_connection_that_cannot_close_delays_no_renewal_and_no_call(self):
         """As when gRPC's last write goes to a host that has left the network."""

@@ -26,6 +26,7 @@ class SlowMember(FakeMember):
 
     def __init__(self, delays):
         self.delays = delays
+        self.background = set()  # the methods that were called with kvd-background
         super().__init__("slow", "127.0.0.1:%d" % ports.take())
 
     def renew(self, requests, reply):
@@ -38,6 +39,8 @@ class SlowMember(FakeMember):
             yield reply
 
     def service(self, details):
+        if ("kvd-background", "true") in details.invocation_metadata:
+            self.background.add(details.method)
         if not details.method.endswith(("/LeaseGrant", "/LeaseKeepAlive")):
             return super().service(details)
         reply = api.methods[details.method[1:]].reply(
@@ -60,6 +63,8 @@ class SlowRenewals(unittest.TestCase):
         result = subprocess.run([program, ",".join(member.address for member in members)],
                                 capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual((result.returncode, result.stderr, delays), (0, "", []))
+        self.assertEqual({method for member in members for method in member.background},
+                         {"/etcdserverpb.Lease/LeaseKeepAlive"})
 
 
 if __name__ == "__main__":

@@ -27,6 +27,7 @@ from ._validity import Validity
 from ._wire import Message, encode
 
 _KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
+_BACKGROUND = ("kvd-background", "true")  # the member may delay renewals to share a sync
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
 _WINDOW = 128  # renewals that are sent and not answered
 _WAITERS_WINDOW_MIN = 16
@@ -366,7 +367,8 @@ class Renewer:
 
         unanswered = [tenure for _, tenure in line.sent]  # by the previous stream
         line.sent.clear()
-        stream = line.link.channel().stream(_KEEP_ALIVE, attempt.metadata(), receive)
+        metadata = [*attempt.metadata(), _BACKGROUND]
+        stream = line.link.channel().stream(_KEEP_ALIVE, metadata, receive)
         try:
             for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
                 send(tenure)

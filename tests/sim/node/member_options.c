@@ -26,6 +26,9 @@ void member_options_draw(struct node_cluster *cluster,
     bool is_early = sim_rng_chance(&rng, EARLY_SEEDS_PPM) && !options->no_early_commit;
 
     vary_election_timeout(cluster, options->seed);
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        cluster->members[i].config.batch_renewals = options->seed % 3 != 0;
+    }
     for (uint32_t i = 0; is_early && i < cluster->n_members; i++) {
         cluster->members[i].config.early_commit = sim_rng_chance(&rng, EARLY_MEMBERS_PPM);
     }

@@ -8,6 +8,7 @@
 static void open_one(void)
 {
     open_leases(1);
+    members[1].config.batch_renewals = true;
     cr_assert_eq(grant(OTHER, 100), GRPC_OK);
     keep_at(1, false);
 }
@@ -72,6 +73,7 @@ static uint64_t single_call_ms(const char *key, const char *value)
 {
     uint64_t began;
 
+    members[1].config.batch_renewals = false;
     cr_assert_eq(grant(LEASE, 10), GRPC_OK);
     renew_other(NULL);
     run_ms(3000);
@@ -91,9 +93,15 @@ Test(gathering, a_single_call_waits_if_its_client_allows_it)
     cr_assert_geq(single_call_ms("kvd-background", "true"), 250 - AT_ONCE_MS);
 }
 
-Test(gathering, a_routine_json_request_waits)
+Test(gathering, a_json_request_does_not_wait)
 {
-    cr_assert_geq(single_call_ms("grpcgateway-accept", "*/*"), 250 - AT_ONCE_MS);
+    cr_assert_leq(single_call_ms("grpcgateway-accept", "*/*"), AT_ONCE_MS);
+}
+
+Test(gathering, an_open_stream_does_not_wait_without_the_option)
+{
+    members[1].config.batch_renewals = false;
+    check_routine_wait(30, 0);
 }
 
 /* The client spends as long on each of four other connections as on this one. */
