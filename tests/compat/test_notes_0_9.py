@@ -8,6 +8,7 @@ RELEASED is the tree of 0.8.0.
 import json
 import pathlib
 import re
+import time
 import unittest
 
 from tests.compat.note_scripts import NoteScripts
@@ -22,6 +23,7 @@ STAGE = 2
 NEEDS = ["servers", "released-568527fb"]
 
 AUTH = "etcdserverpb.Auth/"
+LEASE = "etcdserverpb.Lease/"
 
 FUNCTIONS = """
 trap 'kill $(jobs -p) || true' EXIT
@@ -36,6 +38,24 @@ mirror() {
     kvctl put $P/old/a 1; await has new/a
 }
 host() { kvctl reload --prefix $P --into into --each -- true & await grep 2 into/a; }
+# An application that logs each reload, and accepts only release 2.
+application() {
+    /usr/bin/python3 -c 'import http.server, socketserver
+class Reload(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(release := int(open("into/a").read()), flush=True)
+        self.send_response_only(200 if release == 2 else 500)
+        self.end_headers()
+socketserver.UnixStreamServer("socket", Reload).serve_forever()' >reloads &
+    await test -S socket
+}
+sidecar() {
+    releases; application
+    kvctl reload --prefix $P --into into --each -- \
+        curl -fsS "$@" --unix-socket socket -X POST http://localhost/ &
+    await sh -c "kvctl release status $P | grep 1.host"; kvctl release rollback $P v2
+    await grep -Pz '1\\n2' reloads; cat reloads >&3
+}
 """
 
 # The script, its output with 0.8.0, and its output with this version.
@@ -43,6 +63,7 @@ SCRIPTS = (
     # Only a new cluster has the option, and an explicit retention can still be appended.
     ("code grep ^max-history-days $CONFIG", "1", "0"),
     ("code kvd --check-config --config-file $CONFIG --max-history-days 30", "2", "0"),
+    ("code kvd --check-config --config-file $CONFIG --batch-renewals", "2", "0"),
     ("cp $CONFIG c; echo 'auto-compaction-retention: 1h' >>c; "
      "code kvd --check-config --config-file c", "0", "0"),
     ("kvctl put $P/a secret; old=$(revision); kvctl del $P/a; admin compaction $(revision); "
@@ -50,6 +71,9 @@ SCRIPTS = (
     # Without --in-place, a release still replaces the directory.
     ("releases; host; exec 4<into; kvctl release rollback $P v2; await grep 1 into/a; "
      "code test into -ef /dev/fd/4", "1", "1"),
+    # A copied sidecar command behaves as before: the revert follows its last retry.
+    ("sidecar --retry 2 --retry-connrefused", "2 1 1 1 2", "2 1 1 1 2"),
+    ("sidecar --max-time 60", "2 1 2", "2 1 2"),
     # 0.8.0 refused these.
     ("releases; job releases/v1/b; code kvctl release delete $P v1 --force", "ran 4", "ran 0"),
     ("fence=$(kvctl lock $P/a --detach --ttl 1h); code kvctl unlock \"$fence\"$'\\n'",
@@ -120,6 +144,21 @@ class Current(NoteScripts, unittest.TestCase):
         self.assertEqual(live.read(SECONDS).events[0].kv.value, b"1")
         ended = canceled.ended.wait(SECONDS if self.server == SERVER else 3)
         self.expect(ended, old=False, new=True)
+
+    def test_a_renewal_loop_over_many_connections_keeps_a_short_lease(self):
+        """With batch-renewals, the second round would take 20 seconds."""
+        def renew(stream, lease):
+            stream.send(ID=lease)
+            return stream.read(SECONDS).TTL
+
+        api = self.api(self.user)
+        streams = [self.api(self.user).stream(LEASE + "LeaseKeepAlive") for _ in range(80)]
+        long = api.call(LEASE + "LeaseGrant", TTL=600).ID
+        self.assertEqual({renew(stream, long) for stream in streams}, {600})
+        time.sleep(2)
+        short = api.call(LEASE + "LeaseGrant", TTL=15).ID
+        self.assertEqual({renew(stream, long) for stream in streams}, {600})
+        self.assertEqual(renew(streams[0], short), 15)
 
     def test_status_only_gains_fields(self):
         status, doctor = (set(json.loads(self.member.kvctl(command, "-w", "json").stdout))
