@@ -12,10 +12,12 @@
 static struct guard guard;
 static struct raft raft;
 static struct raft_update update;
+static unsigned n_voters;
 
 static void set_up(void)
 {
     guard = (struct guard){0};
+    n_voters = 3;
     cr_assert_eq(raft_init(&raft, NULL, NULL, 1, "1"), 0);
     raft.tracer = NULL;
 }
@@ -31,7 +33,7 @@ TestSuite(guard, .init = set_up, .fini = tear_down);
 
 static void add_voters(struct raft_configuration *configuration, unsigned n)
 {
-    static const char *const addresses[] = {"1", "2", "3"};
+    static const char *const addresses[] = {"1", "2", "3", "4", "5"};
 
     raft_configuration_init(configuration);
     for (unsigned i = 0; i < n; i++) {
@@ -52,7 +54,7 @@ static void start_raft(raft_term term, unsigned n_entries)
     struct raft_configuration configuration;
     struct raft_event event = {.type = RAFT_START, .time = 1000};
 
-    add_voters(&configuration, 3);
+    add_voters(&configuration, n_voters);
     for (unsigned i = 0; i < n_entries; i++) {
         entries[i] = (struct raft_entry){.term = term, .type = RAFT_COMMAND};
     }
@@ -406,6 +408,113 @@ Test(guard, votes_count_for_candidates_only)
     start_raft(3, 5);
     lead_raft();
     cr_assert_not(guard_admit(&guard, &raft, &vote));
+}
+
+/* ---- R12 ---- */
+
+static void step_guarded(struct raft_event *event)
+{
+    guard_before(&guard, &raft, event);
+    step(event);
+    guard_after(&guard, &raft, &update);
+    if (update.flags & RAFT_UPDATE_ENTRIES) {
+        raft_free(update.entries.batch[0].batch);
+    }
+}
+
+static void time_out(void)
+{
+    step_guarded(&(struct raft_event){.type = RAFT_TIMEOUT, .time = raft.now + 10000});
+}
+
+static void grant(raft_id from, raft_term term, bool pre_vote)
+{
+    struct raft_message vote = message_of(RAFT_REQUEST_VOTE_RESULT);
+    struct raft_event event = {
+        .type = RAFT_RECEIVE, .time = raft.now + 1, .receive.message = &vote};
+
+    vote.server_id = from;
+    vote.request_vote_result = (struct raft_request_vote_result){
+        .version = 2, .term = term, .vote_granted = true, .pre_vote = pre_vote};
+    if (guard_admit(&guard, &raft, &vote)) {
+        step_guarded(&event);
+    }
+}
+
+/* One of five voters asks for votes in term 4. */
+static void campaign(void)
+{
+    n_voters = 5;
+    start_raft(3, 5);
+    time_out();
+    cr_assert_eq(raft.current_term, 4);
+}
+
+Test(guard, r12_votes_before_and_after_timeouts_add_up)
+{
+    campaign();
+    grant(2, 4, false);
+    time_out();
+    time_out();
+
+    grant(3, 4, false);
+
+    cr_assert_eq(raft.state, RAFT_LEADER);
+    cr_assert_eq(raft.current_term, 4);
+}
+
+Test(guard, r12_a_pre_vote_never_counts_as_a_vote)
+{
+    campaign();
+    time_out();
+    grant(2, 5, true);
+
+    grant(3, 4, false);
+    grant(3, 4, false);
+
+    cr_assert_eq(raft.state, RAFT_CANDIDATE);
+}
+
+Test(guard, r12_a_late_pre_vote_does_not_end_the_resumed_election)
+{
+    campaign();
+    time_out();
+
+    grant(2, 4, false);
+    grant(2, 5, true);
+    grant(3, 4, false);
+
+    cr_assert_eq(raft.state, RAFT_LEADER);
+}
+
+Test(guard, r12_votes_do_not_outlive_their_term)
+{
+    campaign();
+    grant(2, 4, false);
+    time_out();
+    grant(4, 5, true);
+    grant(5, 5, true);
+    time_out();
+
+    grant(4, 4, false);
+    grant(3, 5, false);
+
+    cr_assert_eq(raft.current_term, 5);
+    cr_assert_eq(raft.state, RAFT_CANDIDATE);
+}
+
+/* Before the restart, it may have led in that term. */
+Test(guard, r12_a_restarted_candidate_ignores_the_votes_of_its_term)
+{
+    raft_set_pre_vote(&raft, true);
+    start_raft(4, 5);
+    time_out();
+
+    grant(2, 4, false);
+    grant(3, 4, false);
+
+    cr_assert_eq(raft.state, RAFT_CANDIDATE);
+    cr_assert(raft.candidate_state.in_pre_vote);
 }
 
 /* ---- snapshots ---- */
