@@ -773,15 +773,20 @@ static uint64_t age_ms(const struct store *store, bool on_lane, uint64_t since_m
     return on_lane ? env_mono_ms(store->env) - since_ms : 0;
 }
 
-void store_get_stats(const struct store *store, struct store_stats *out)
+uint64_t store_writing_ms(const struct store *store)
 {
     const struct ballot_job *b = &store->ballot_job;
 
+    return u64_max(age_ms(store, store->on_lane, store->on_lane_ms),
+                   age_ms(store, b->on_lane, b->on_lane_ms));
+}
+
+void store_get_stats(const struct store *store, struct store_stats *out)
+{
     *out = (struct store_stats){
         .bytes = store->layout.bytes,
         .segment = store->segment_bytes,
-        .writing_ms = u64_max(age_ms(store, store->on_lane, store->on_lane_ms),
-                              age_ms(store, b->on_lane, b->on_lane_ms)),
+        .writing_ms = store_writing_ms(store),
         .waits = store->waits,
         .fsyncs = store->tally.syncs,
         .fsync_ns = store->tally.ns,

@@ -132,4 +132,7 @@ struct store_stats {
 };
 void store_get_stats(const struct store *store, struct store_stats *out);
 
+/* The age of the oldest unfinished write of entries or the vote; 0: there is none. */
+uint64_t store_writing_ms(const struct store *store);
+
 #endif
