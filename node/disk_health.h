@@ -47,6 +47,7 @@ struct disk_health {
     uint64_t behind_ms;             /* since when */
     unsigned others[LIMIT_MEMBERS]; /* what members lack, by place */
     uint64_t steady_ms[LIMIT_MEMBERS]; /* when their last stall no longer counts */
+    unsigned bugs;                     /* injected: enum liveness_bug */
 };
 
 void disk_health_init(struct disk_health *disk_health);

@@ -22,6 +22,12 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
         INJECTED(kv_plants, KV_PLANT_EARLY_RENEWAL) ? node->kv : NULL;
 }
 
+void node_set_liveness_bugs(struct node *node, unsigned bugs)
+{
+    raftlog_set_liveness_bugs(node->log, bugs);
+    node->disk_health.bugs = bugs;
+}
+
 void node_set_watch_ring(struct node *node, size_t bytes)
 {
     watch_set_ring(node->kv, bytes);
