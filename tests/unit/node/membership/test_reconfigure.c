@@ -1,4 +1,4 @@
-/* When members become voters. */
+/* When members become voters, and when they leave. */
 #include "node/membership/reconfigure.h"
 
 #include "tests/unit/node/members.h"
@@ -17,7 +17,14 @@ static void two(void)
     connect_to(1);
 }
 
+static void three(void)
+{
+    open_world(3);
+    run_until_ready();
+}
+
 TestSuite(reconfigure, .init = two, .fini = close_world, .timeout = 60);
+TestSuite(reconfigure_three, .init = three, .fini = close_world, .timeout = 60);
 
 static void remove_member(uint32_t number)
 {
@@ -78,4 +85,25 @@ Test(reconfigure, writes_do_not_wait_for_a_new_member_to_catch_up)
         cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
         cr_assert_leq(sim_world_now(world) - before, 200 * SIM_MS);
     }
+}
+
+/* The silent voter may only be refusing the removed leader's key. */
+Test(reconfigure_three, a_removed_leader_hands_over_although_a_voter_is_silent)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    uint32_t removed = leader_number();
+    uint32_t successor = removed % 3 + 1;
+
+    members[successor].config.strict_reconfig = false;
+    kill_member(successor % 3 + 1);
+    run_ms(1000);
+    connect_to(successor);
+
+    req.id = members[removed].node->members.self;
+    begin("/etcdserverpb.Cluster/MemberRemove", &req, NULL, 1000);
+    run_ms(2000);
+
+    cr_assert_eq(leader_number(), successor);
+    connect_to(successor);
+    cr_assert_eq(put("k", "v"), GRPC_OK, "the removed member must still vote");
 }
