@@ -685,7 +685,7 @@ static void check_source(const struct checks *checks, const struct source *sourc
         check_peers(checks, source);
     }
     if (checkup->notes != NULL) {
-        journal_check_events(source, checks->out);
+        journal_check_events(checks->sources, source, checks->out);
     }
     check_upgrade(checks, source);
 }

@@ -343,6 +343,25 @@ static void report_leader(struct reporter *reporter, const struct history_event 
     reporter->leaderless_ms = 0;
 }
 
+/* Each member that gave up its leader names it in its previous entry of this kind. */
+static void report_commit_timeout(struct reporter *reporter, size_t i, const char *span)
+{
+    const struct history_event *item = &reporter->history->notes[i];
+
+    while (item->note->lasted_ms != 0 && i-- > 0) {
+        const struct history_event *earlier = &reporter->history->notes[i];
+
+        if (earlier->from == item->from && earlier->note->kind == item->note->kind) {
+            emit(reporter, item,
+                 mem_printf("%s gave up the leader %s, which committed nothing for %s",
+                            reporter->name(reporter->owner, item->from),
+                            reporter->name(reporter->owner, earlier->note->member),
+                            span));
+            return;
+        }
+    }
+}
+
 static void report_cluster_change(struct reporter *reporter,
                                   const struct history_event *item)
 {
@@ -386,6 +405,7 @@ static void report_event(struct reporter *reporter, size_t i)
         emit(reporter, item, mem_printf("%s was stopped", from));
         break;
     case KVD__V1__NOTE_KIND__NOTE_LEADER:
+        report_commit_timeout(reporter, i, span);
         report_leader(reporter, item);
         break;
     case KVD__V1__NOTE_KIND__NOTE_DISK_STALLED:

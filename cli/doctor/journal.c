@@ -102,7 +102,42 @@ static void check_kills(struct findings *out, const struct source *source)
     }
 }
 
-void journal_check_events(const struct source *source, struct findings *out)
+/* The entry that ends a leadership has the duration of the wait, and the previous one has
+ * the leader. */
+static void check_commit_timeouts(struct findings *out, const struct sources *sources,
+                                  const struct source *source)
+{
+    const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
+    uint64_t leader = 0;
+    uint64_t suspect = 0;
+    size_t last = 0;
+    char id[17];
+    char span[HISTORY_SPAN_MAX];
+    char ago[HISTORY_SPAN_MAX];
+
+    for (size_t i = 0; i < notes->n_notes; i++) {
+        if (notes->notes[i]->kind != KVD__V1__NOTE_KIND__NOTE_LEADER) {
+            continue;
+        }
+        if (notes->notes[i]->lasted_ms > 0 && age_of(notes, i) < DAY_MS) {
+            suspect = leader;
+            last = i;
+        }
+        leader = notes->notes[i]->member;
+    }
+    if (suspect != 0) {
+        findings_add(
+            out, FINDING_COMMIT_TIMEOUT,
+            mem_printf("%s gave up the leader %s %s ago, because it had committed "
+                       "nothing for %s",
+                       source->name, sources_name(sources, suspect, id),
+                       history_span_text(age_of(notes, last), ago),
+                       history_span_text(notes->notes[last]->lasted_ms, span)));
+    }
+}
+
+void journal_check_events(const struct sources *sources, const struct source *source,
+                          struct findings *out)
 {
     static const struct stalls stalls[] = {
         {"'s disk stalled", KVD__V1__NOTE_KIND__NOTE_DISK_STALLED},
@@ -114,6 +149,7 @@ void journal_check_events(const struct source *source, struct findings *out)
         check_stalls(out, source, &stalls[i]);
     }
     check_kills(out, source);
+    check_commit_timeouts(out, sources, source);
 }
 
 /* ---- backups ---- */

@@ -6,8 +6,10 @@
 #include "cli/admin/sources.h"
 #include "cli/doctor/findings.h"
 
-/* Stalls and kills in the last day. The source must have sent its journal. */
-void journal_check_events(const struct source *source, struct findings *out);
+/* Stalls, kills and commit timeouts in the last day. The source must have sent its
+ * journal. */
+void journal_check_events(const struct sources *sources, const struct source *source,
+                          struct findings *out);
 
 /* Automatic backups that fail, and the age of the last backup of any kind. */
 void journal_check_backups(const struct sources *sources, struct findings *out);

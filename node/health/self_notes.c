@@ -54,8 +54,10 @@ static void check_leader(struct node *node)
 
     if (journal->leader != node->status.leader) {
         journal->leader = node->status.leader;
-        add_about(node, KVD__V1__NOTE_KIND__NOTE_LEADER, journal->leader, 0);
+        add_about(node, KVD__V1__NOTE_KIND__NOTE_LEADER, journal->leader,
+                  journal->commit_wait_ms);
     }
+    journal->commit_wait_ms = node->status.commit_wait_ms;
 }
 
 /* A slow write is recorded with its duration when it ends, and a hung one when it

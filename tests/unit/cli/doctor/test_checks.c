@@ -370,6 +370,30 @@ Test(checks, a_current_stall_is_a_problem_and_an_ended_one_a_warning)
     cr_expect_eq(findings_count_problems(&findings), 0);
 }
 
+Test(checks, a_commit_timeout_is_a_warning_for_a_day)
+{
+    Kvd__V1__NotesResponse notes = KVD__V1__NOTES_RESPONSE__INIT;
+    Kvd__V1__Note elected = KVD__V1__NOTE__INIT;
+    Kvd__V1__Note left = KVD__V1__NOTE__INIT;
+
+    elected.kind = left.kind = KVD__V1__NOTE_KIND__NOTE_LEADER;
+    elected.member = sources.items[0].id;
+    left.lasted_ms = 2100;
+    left.at_ms = NOW - 5000;
+    notes.wall_ms = NOW;
+    notes.notes = (Kvd__V1__Note *[]){&elected, &left};
+    notes.n_notes = 2;
+    checkups[1].notes = &notes;
+    check(FINDING_COMMIT_TIMEOUT, "m2 gave up the leader m1 5 s ago, because it had "
+                                  "committed nothing for 2.1 s");
+    cr_expect_eq(findings_count_problems(&findings), 0);
+
+    left.at_ms = NOW - DAY_MS;
+    findings_close(&findings);
+    checkup_evaluate(&sources, NOW, &findings);
+    cr_expect_eq(findings.n, 0);
+}
+
 Test(checks, a_failed_request_is_a_problem_and_a_denied_one_a_skipped_check)
 {
     struct failure *failure = &checkups[1].failure;
