@@ -26,6 +26,7 @@ struct writer {
 
 struct commit_probe {
     struct env *env;
+    struct sim_host *host; /* NULL unless it has its own */
     uint32_t n_members;
     struct writer writers[CLUSTER_MEMBERS_MAX][WRITERS];
     struct round *rounds;
@@ -64,8 +65,38 @@ struct commit_probe *commit_probe_open(struct sim_place *place)
     return probe;
 }
 
+static void turn(void *owner)
+{
+    commit_probe_step(owner);
+}
+
+static uint64_t deadline_ms(void *owner)
+{
+    return commit_probe_due_ms(owner);
+}
+
+struct commit_probe *commit_probe_start(struct sim_world *world, uint32_t host,
+                                        const char **addresses, uint32_t n_addresses,
+                                        struct sim_rng *rng)
+{
+    static const struct sim_program program = {turn, deadline_ms, NULL};
+    struct sim_host *own = sim_host_new(world, host, NULL);
+    struct sim_place place = {sim_host_env(own), addresses, n_addresses,
+                              sim_rng_split(rng)};
+    struct commit_probe *probe;
+
+    sim_host_keep_true_time(own);
+    probe = commit_probe_open(&place);
+    probe->host = own;
+    sim_host_run(own, &program, probe);
+    return probe;
+}
+
 void commit_probe_close(struct commit_probe *probe)
 {
+    if (probe->host != NULL) {
+        sim_host_run(probe->host, NULL, NULL);
+    }
     for (uint32_t i = 0; i < probe->n_members; i++) {
         for (size_t j = 0; j < WRITERS; j++) {
             sim_caller_close(&probe->writers[i][j].caller);
@@ -111,6 +142,20 @@ void commit_probe_step(struct commit_probe *probe)
 uint64_t commit_probe_due_ms(const struct commit_probe *probe)
 {
     return probe->due_ms;
+}
+
+uint64_t commit_probe_waiting_ms(const struct commit_probe *probe)
+{
+    return probe->n_committed < probe->n_rounds
+               ? env_mono_ms(probe->env) - probe->rounds[probe->n_committed].sent_ms
+               : 0;
+}
+
+void commit_probe_forgive(struct commit_probe *probe)
+{
+    for (size_t i = probe->n_committed; i < probe->n_rounds; i++) {
+        probe->rounds[i].sent_ms = env_mono_ms(probe->env);
+    }
 }
 
 uint64_t commit_probe_worst_ms(const struct commit_probe *probe, uint64_t since_ms)

@@ -1,8 +1,10 @@
 /* Checks the rule that a live holder keeps its lease.
  *
- * Sessions (etcd_session.h) run on every member. A lost one is a complaint, unless a
- * quorum took too long to commit (commit_probe.h), or a member that the session used did
- * not run: such a client cannot leave a silent member. A new session replaces it. */
+ * Sessions (etcd_session.h) run on every member. A lost one is a complaint, unless an
+ * injected fault delayed the commits (commit_probe.h), or a member that the session used
+ * was frozen or powered off: such a client cannot leave a silent member. A new session
+ * replaces it. A longer delay than the faults explain (healthy_majority.h) is a complaint
+ * even if no lease is lost. */
 #ifndef KVD_SIM_NODE_LIVE_HOLDERS_H
 #define KVD_SIM_NODE_LIVE_HOLDERS_H
 

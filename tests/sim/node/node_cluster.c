@@ -433,6 +433,7 @@ static void set_plants(struct node_member *member)
     const struct node_cluster *cluster = member->cluster;
 
     node_set_plants(member->node, cluster->log_plants, cluster->kv_plants);
+    node_set_liveness_bugs(member->node, member->liveness_bugs);
     node_set_watch_ring(member->node, cluster->watch_ring);
     node_set_lock_steps(member->node, cluster->lock_steps);
     node_set_pause(member->node, cluster->pause);
@@ -563,6 +564,7 @@ void node_member_kill(struct node_member *member, bool silent, bool half)
 {
     CHECK(member->node != NULL);
     member->cluster->kills++;
+    member->is_silent = silent;
     sim_host_kill(member->host, silent);
     if (half) {
         sim_disk_die_soon(member->disk);
@@ -716,7 +718,7 @@ static void add_machine(struct node_cluster *cluster, uint32_t number)
 void node_cluster_open(struct node_cluster *cluster, struct sim_world *world,
                        uint32_t n_members)
 {
-    CHECK(n_members > 0 && n_members <= CLUSTER_MEMBERS_MAX);
+    CHECK(n_members > 0 && n_members <= CLUSTER_MACHINES_MAX);
     *cluster = (struct node_cluster){.world = world, .n_members = n_members};
     cluster->drift_ppm = SIM_HOST_DRIFT_PPM;
     for (uint32_t i = 0; i < n_members; i++) {
@@ -730,7 +732,7 @@ void node_cluster_open(struct node_cluster *cluster, struct sim_world *world,
 
 void node_cluster_add_machines(struct node_cluster *cluster, uint32_t n_machines)
 {
-    CHECK(n_machines <= CLUSTER_MEMBERS_MAX);
+    CHECK(n_machines <= CLUSTER_MACHINES_MAX);
     cluster->changes = true;
     while (cluster->n_members < n_machines) {
         struct node_member *member = &cluster->members[cluster->n_members++];

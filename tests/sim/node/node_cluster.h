@@ -14,7 +14,8 @@
 #include "tests/sim/world/sim_io.h"
 #include "tests/sim/world/sim_world.h"
 
-#define CLUSTER_MEMBERS_MAX 5
+#define CLUSTER_MEMBERS_MAX  5 /* in the random seeds */
+#define CLUSTER_MACHINES_MAX 8
 #define CLUSTER_LEAVING_MAX 256
 
 struct node_member {
@@ -44,6 +45,8 @@ struct node_member {
     bool lacks_urls; /* it has refused, because it cannot ask the other voters */
     uint32_t port;   /* of other members */
     sqlite3 *reader; /* another process that reads its live database; or NULL */
+    unsigned liveness_bugs; /* enum liveness_bug */
+    bool is_silent;         /* it was killed without resetting its connections */
     char client_address[32];
     struct sim_io io;
 };
@@ -59,7 +62,7 @@ struct node_process {
 struct node_cluster {
     struct sim_world *world;
     uint32_t n_members;
-    struct node_member members[CLUSTER_MEMBERS_MAX];
+    struct node_member members[CLUSTER_MACHINES_MAX];
     unsigned log_plants;    /* see raftlog_set_plants */
     unsigned kv_plants;     /* see kv_set_plants */
     size_t watch_ring;      /* bytes; see watch_set_ring */

@@ -55,7 +55,7 @@ struct node_observer {
     struct node_cluster *cluster;
     observer_event_cb on_event;
     void *owner;
-    struct member_view views[CLUSTER_MEMBERS_MAX];
+    struct member_view views[CLUSTER_MACHINES_MAX];
     struct committed_entry *entries; /* by index */
     uint64_t n_entries;
     uint64_t *leaders; /* epochs by term */

@@ -19,34 +19,43 @@ static void on_log_line(void *owner, const char *line)
     }
 }
 
+bool scenario_campaign_take(struct scenario_campaign *campaign, int option)
+{
+    if (option == 'n') {
+        campaign->n_seeds = strtoull(optarg, NULL, 10);
+    } else if (option == 'f') {
+        campaign->first_seed = strtoull(optarg, NULL, 10);
+    } else if (option == 's') {
+        campaign->scenario = optarg;
+    } else if (option == 'p') {
+        campaign->plant = optarg;
+    } else if (option == 'v') {
+        campaign->verbose = true;
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void scenario_campaign_redirect_log(struct scenario_campaign *campaign)
+{
+    log_setup(campaign->verbose ? LOG_DEBUG : LOG_ERROR, LOG_CONSOLE);
+    log_redirect(on_log_line, campaign);
+}
+
 bool scenario_campaign_parse(struct scenario_campaign *campaign, int argc, char **argv)
 {
-    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
-                                            {"from", required_argument, NULL, 'f'},
-                                            {"scenario", required_argument, NULL, 's'},
-                                            {"plant", required_argument, NULL, 'p'},
-                                            {"verbose", no_argument, NULL, 'v'},
+    static const struct option options[] = {SCENARIO_CAMPAIGN_OPTIONS,
                                             {NULL, 0, NULL, 0}};
     int option;
 
     *campaign = (struct scenario_campaign){.first_seed = 1, .n_seeds = 1};
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-        if (option == 'n') {
-            campaign->n_seeds = strtoull(optarg, NULL, 10);
-        } else if (option == 'f') {
-            campaign->first_seed = strtoull(optarg, NULL, 10);
-        } else if (option == 's') {
-            campaign->scenario = optarg;
-        } else if (option == 'p') {
-            campaign->plant = optarg;
-        } else if (option == 'v') {
-            campaign->verbose = true;
-        } else {
+        if (!scenario_campaign_take(campaign, option)) {
             return false;
         }
     }
-    log_setup(campaign->verbose ? LOG_DEBUG : LOG_ERROR, LOG_CONSOLE);
-    log_redirect(on_log_line, campaign);
+    scenario_campaign_redirect_log(campaign);
     return optind == argc && campaign->n_seeds > 0;
 }
 
