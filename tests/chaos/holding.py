@@ -3,7 +3,9 @@
 LOSS_TTL sets the TTL under packet loss, by default the one that docs/locks.md advises.
 """
 
+import contextlib
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -14,7 +16,8 @@ from tests.chaos import world
 from tests.harness import report
 from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import eventually
-from tests.harness.managed import ManagedMember
+from tests.harness.managed import KVCTL, ManagedMember
+from tests.lib import drivers
 
 TTL = 10
 LOSS_TTL = int(os.environ.get("LOSS_TTL", "20"))
@@ -81,13 +84,51 @@ class Faults:
         for place in (self.clients, *(member.place for member in self.cluster.members)):
             place.set_rules(self)
 
-    def delay_syncs(self):
-        for member in self.cluster.members:
-            log = member.log_path + ".trace"
+    def delay_syncs(self, members=None, delay="delay_exit=1300ms"):
+        members = members or self.cluster.members
+        for member in members:
+            log = pathlib.Path(member.log_path + ".trace")
+            log.touch()
             self.spawn(["strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync", "-e",
-                        "inject=fdatasync:delay_exit=1300ms", "-p", str(member.process.pid)])
-        for member in self.cluster.members:
+                        "inject=fdatasync:" + delay, "-p", str(member.process.pid)])
+        for member in members:
             eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
+
+
+class Jobs(Faults):
+    """Each member of a cluster from kvd init has one holder under kvctl, Go and Python."""
+
+    cluster_type = PlacedCluster
+
+    def hold(self, name, endpoints, ttl):
+        """Adds to `holders` a function for each client, which returns whether it lost its lock."""
+        app = self.cluster.app
+        files = app.tls_files()
+        job = self.spawn([KVCTL, "--endpoints", ",".join("https://" + one for one in endpoints),
+                          "--cacert", files["ca_file"], "--cert", files["cert_file"],
+                          "--key", files["key_file"], "lock", "/kvctl/" + name, "--ttl", str(ttl),
+                          "--", "sh", "-c", "echo started; exec sleep 600"], stdout=subprocess.PIPE,
+                         env=dict(app.environment, KVCTL_DIAL_TIMEOUT="", KVCTL_COMMAND_TIMEOUT=""))
+        self.assertEqual(job.stdout.readline(), b"started\n")
+        self.holders["kvctl on " + name] = lambda: job.poll() is not None
+        for kind, command in (("Go", drivers.GO), ("Python", drivers.PYTHON)):
+            driver = self.enterContext(contextlib.closing(
+                drivers.Driver(command, endpoints, **files)))
+            driver("lock", "/%s/%s" % (kind, name), lock="job", ttl=ttl)
+            self.holders["%s on %s" % (kind, name)] = \
+                lambda driver=driver: driver("lost", lock="job", timeout=0.1)
+
+    def start(self, ttl=TTL, size=3, released=(), options=None):
+        """`released` has the indexes of the members that run the last release. The first leads."""
+        self.cluster = self.enterContext(self.cluster_type("holding", size, options))
+        for index in released:
+            self.cluster.members[index].server = os.environ["RELEASED"] + "/build/kvd"
+        self.cluster.start_and_wait()
+        self.holders = {}
+        endpoints = [member.endpoint for member in self.cluster.members]
+        for index, member in enumerate(self.cluster.members):
+            self.hold(member.name, endpoints[index:] + endpoints[:index], ttl)
+        self.leader = self.cluster.leader()
 
 
 class LiveHolders(Faults):

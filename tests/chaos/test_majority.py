@@ -1,0 +1,135 @@
+#!/usr/bin/env tests/tools/python
+"""A healthy majority commits while the faults of the other members last, and its holders keep
+their locks. kvctl status and kvctl why name the cause of the election. Needs root.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import unittest
+
+from tests.chaos import holding, world
+from tests.harness.cluster import eventually
+from tests.harness.managed import KVCTL
+from tests.lib import drivers
+
+STAGE = 3
+NEEDS = ["servers", "released-last"]
+
+TTL = 20
+SECONDS = 30  # sim majority checks the exact bound
+HANG = "delay_enter=300s"
+
+
+class MemberWithDisk(holding.PlacedMember):
+    def __init__(self, name, folder, server):
+        super().__init__(name, folder, server)
+        os.makedirs(self.dir, exist_ok=True)
+        world.command("mount", "-t", "tmpfs", "-o", "size=1g,mode=700", "tmpfs", self.dir)
+
+    def fill(self):
+        size = shutil.disk_usage(self.dir).used + (8 << 20)
+        world.command("mount", "-o", "remount,size=%d" % size, self.dir)
+
+    def close(self, keep=False):
+        try:
+            super().close(keep)
+        finally:
+            world.command("umount", "--lazy", self.dir)
+
+
+class ClusterWithDisks(holding.PlacedCluster):
+    member_type = MemberWithDisk
+
+
+class Majority(holding.Jobs, unittest.TestCase):
+    cluster_type = ClusterWithDisks
+
+    def cut_links(self, *members):
+        """The leader keeps a quorum, and stays."""
+        self.leader.place.set_rules(self, ["ip saddr %s drop" % one.host for one in members])
+        for member in members:
+            member.place.set_rules(self, ["ip saddr %s drop" % self.leader.host])
+        self.addCleanup(self.heal)
+        for member in members:
+            eventually("the link is closed", lambda: "peer-unreachable" in member.log_text()[
+                self.log_sizes[member]:], SECONDS)
+        self.cluster.wait_writable(self.leader)
+
+    def start(self, *arguments, **options):
+        super().start(*arguments, **options)
+        self.log_sizes = {member: len(member.log_text()) for member in self.cluster.members}
+        self.followers = self.cluster.followers()
+
+    def abandon_lock(self):
+        """Its lease expires only once the cluster commits again."""
+        job = self.spawn([KVCTL, "--fixed-endpoints", "--endpoints", self.leader.client_url,
+                          "lock", "/abandoned", "--ttl", "4", "--", "sh", "-c",
+                          "echo started; exec sleep 60"], stdout=subprocess.PIPE,
+                         env=self.cluster.app.environment)
+        self.assertEqual(job.stdout.readline(), b"started\n")
+        job.kill()
+
+    def assert_majority_commits(self, majority):
+        for member in majority:
+            self.cluster.wait_writable(member, seconds=SECONDS)
+
+    def assert_leader_is_replaced(self, majority):
+        self.assert_majority_commits(majority)
+        admin = self.cluster.members[0]
+        endpoints = ",".join(member.client_url for member in majority)
+        cause = r"m\d gave up the leader %s\b.* committed nothing for \d" % self.leader.name
+
+        status = admin.kvctl("--endpoints", endpoints, "status", "-w", "json", check=False)
+        warnings = json.loads(status.stdout)["warnings"]
+        self.assertRegex(str([one for one in warnings if one["kind"] == "commit-timeout"]), cause)
+        self.assertRegex(admin.kvctl("--endpoints", endpoints, "status", check=False).stdout, cause)
+
+        def explain():
+            text = admin.kvctl("--endpoints", endpoints, "why", "/abandoned", check=False).stdout
+            return "was lost" in text and text
+
+        self.assertRegex(eventually("the abandoned lock is lost", explain, SECONDS, 1), cause)
+        self.assert_locks_are_kept()
+
+    def replace_leader(self, strike, **options):
+        self.start(TTL, **options)
+        size = len(self.cluster.members)
+        self.cut_links(*self.followers[:size // 2])
+        self.abandon_lock()
+        strike()
+        self.assert_leader_is_replaced(self.followers)
+
+    def hang_leader(self):
+        self.delay_syncs([self.leader], HANG)
+
+    def test_a_hung_leader_with_a_cut_link(self):
+        self.replace_leader(self.hang_leader)
+
+    def test_a_full_leader_with_a_cut_link(self):
+        self.replace_leader(lambda: self.leader.fill())
+
+    def test_a_slow_leader_with_a_cut_link(self):
+        self.replace_leader(lambda: self.delay_syncs([self.leader], "delay_enter=5s"))
+
+    def test_five_members_with_early_commit_and_io_threads(self):
+        self.replace_leader(self.hang_leader, size=5,
+                            options={"--early-commit": None, "--io-threads": "2"})
+
+    def test_only_the_follower_that_hears_the_leader_is_upgraded(self):
+        self.replace_leader(self.hang_leader, released=(0, 1))
+
+    def test_a_slow_voter_elects_a_leader(self):
+        """The election takes several syncs, so the TTL is longer."""
+        self.start(2 * TTL)
+        slow, fast = self.followers
+        self.delay_syncs([slow], "delay_enter=2500ms")
+        self.leader.kill()
+        self.assert_majority_commits([fast])
+        self.assert_locks_are_kept()
+        self.assert_locks_are_kept()
+
+
+if __name__ == "__main__":
+    holding.main(drivers.build_go)
