@@ -170,6 +170,19 @@ Test(disk_health, no_majority_with_room_means_no_writes_but_reads)
     assert_back(leader);
 }
 
+Test(disk_health, writes_are_still_rejected_when_one_of_two_full_followers_stops)
+{
+    uint32_t leader = leader_number();
+    uint32_t follower = some_follower();
+
+    set_space(follower, LEAST);
+    set_space(follower % n_members + 1, LEAST);
+    kill_member(follower);
+    run_ms(500);
+
+    assert_refused(leader);
+}
+
 Test(disk_health, where_all_fill_up_at_once_the_leader_stays)
 {
     uint32_t leader = leader_number();
