@@ -153,6 +153,14 @@ static void request_pre_votes(struct raftlog *log)
     }
 }
 
+/* A full voter does not count. A new leader that cannot commit would also end the
+ * linearizable reads, which the current one still serves. */
+static bool supports_election(const struct raftlog *log, const struct peer *peer)
+{
+    return peer->votes && peer->agreed_round == log->commit_timeout.round &&
+           log->events->backlog(log->owner, peer->id) < LIMIT_PEER_BACKLOG / 2;
+}
+
 /* A voter that refuses because its term is higher has left this leader as well. */
 void commit_timeout_vote_answered(struct raftlog *log, struct peer *peer,
                                   const struct raft_request_vote_result *result)
@@ -167,7 +175,7 @@ void commit_timeout_vote_answered(struct raftlog *log, struct peer *peer,
     }
     peer->agreed_round = timeout->round;
     for (size_t i = 0; i < log->n_peers; i++) {
-        n += log->peers[i]->votes && log->peers[i]->agreed_round == timeout->round;
+        n += supports_election(log, log->peers[i]);
     }
     if (n > log->configurations.n_voters / 2) {
         timeout->wait.stage = COMMIT_AGREED;
@@ -181,7 +189,8 @@ static void campaign(struct raftlog *log)
         .type = RAFT_TIMEOUT_NOW, .server_id = core_leader(log), .server_address = ""};
 
     RARE_PATH("a majority replaces a leader that commits nothing");
-    log_warn("commit-timeout", "the leader has committed nothing; starting an election",
+    log_warn("commit-timeout",
+             "the leader has not committed in time; starting an election",
              LOG_HEX("leader", message.server_id),
              LOG_UINT("for_ms", commit_timeout_expired_ms(log)));
     message.timeout_now = (struct raft_timeout_now){

@@ -25,7 +25,8 @@ struct peer;
  *                 ^                         |
  *                 +-- it may not campaign --+
  *
- * A commit, a new term or the loss of the leader ends the wait in any stage. */
+ * The commit of its entry, a new term or the loss of the leader ends the wait in any
+ * stage. */
 enum commit_wait_stage {
     COMMIT_WAITING,
     COMMIT_SUSPECTING,
