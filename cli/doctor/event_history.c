@@ -353,7 +353,7 @@ static void report_commit_timeout(struct reporter *reporter, size_t i, const cha
 
         if (earlier->from == item->from && earlier->note->kind == item->note->kind) {
             emit(reporter, item,
-                 mem_printf("%s gave up the leader %s, which committed nothing for %s",
+                 mem_printf("%s gave up the leader %s after waiting %s for a commit",
                             reporter->name(reporter->owner, item->from),
                             reporter->name(reporter->owner, earlier->note->member),
                             span));

@@ -128,8 +128,7 @@ static void check_commit_timeouts(struct findings *out, const struct sources *so
     if (suspect != 0) {
         findings_add(
             out, FINDING_COMMIT_TIMEOUT,
-            mem_printf("%s gave up the leader %s %s ago, because it had committed "
-                       "nothing for %s",
+            mem_printf("%s gave up the leader %s %s ago, after waiting %s for a commit",
                        source->name, sources_name(sources, suspect, id),
                        history_span_text(age_of(notes, last), ago),
                        history_span_text(notes->notes[last]->lasted_ms, span)));

@@ -48,6 +48,7 @@ static void add_text(struct node *node, Kvd__V1__NoteKind kind, const char *text
 
 /* ---- detecting changes ---- */
 
+/* A commit timeout is recorded only if an election follows it. */
 static void check_leader(struct node *node)
 {
     struct self_notes *journal = &node->self_notes;
@@ -55,8 +56,9 @@ static void check_leader(struct node *node)
     if (journal->leader != node->status.leader) {
         journal->leader = node->status.leader;
         add_about(node, KVD__V1__NOTE_KIND__NOTE_LEADER, journal->leader,
-                  journal->commit_wait_ms);
+                  node->status.term > journal->term ? journal->commit_wait_ms : 0);
     }
+    journal->term = node->status.term;
     journal->commit_wait_ms = node->status.commit_wait_ms;
 }
 

@@ -25,7 +25,8 @@ struct self_notes {
     struct fact_notes facts;
     uint64_t began_ms; /* this start */
     uint64_t leader;   /* private from here on; as last recorded */
-    uint64_t commit_wait_ms; /* as of the previous iteration */
+    uint64_t term;     /* as of the previous iteration, like the next field */
+    uint64_t commit_wait_ms;
     unsigned lacks;
     uint64_t written_ms; /* the last slow log write recorded */
     unsigned alarms;

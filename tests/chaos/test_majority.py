@@ -79,7 +79,7 @@ class Majority(holding.Jobs, unittest.TestCase):
         self.assert_majority_commits(majority)
         admin = self.cluster.members[0]
         endpoints = ",".join(member.client_url for member in majority)
-        cause = r"m\d gave up the leader %s\b.* committed nothing for \d" % self.leader.name
+        cause = r"m\d gave up the leader %s\b.* after waiting .* for a commit" % self.leader.name
 
         status = admin.kvctl("--endpoints", endpoints, "status", "-w", "json", check=False)
         warnings = json.loads(status.stdout)["warnings"]

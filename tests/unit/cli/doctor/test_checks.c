@@ -384,8 +384,8 @@ Test(checks, a_commit_timeout_is_a_warning_for_a_day)
     notes.notes = (Kvd__V1__Note *[]){&elected, &left};
     notes.n_notes = 2;
     checkups[1].notes = &notes;
-    check(FINDING_COMMIT_TIMEOUT, "m2 gave up the leader m1 5 s ago, because it had "
-                                  "committed nothing for 2.1 s");
+    check(FINDING_COMMIT_TIMEOUT,
+          "m2 gave up the leader 1 5 s ago, after waiting 2.1 s for a commit");
     cr_expect_eq(findings_count_problems(&findings), 0);
 
     left.at_ms = NOW - DAY_MS;
