@@ -121,6 +121,30 @@ static void free_unreachable_disks(struct majority_run *run)
     majority_run_for(run, DURATION);
 }
 
+/* ---- a leader that must stay ---- */
+
+/* No majority can commit, so an election would only end the linearizable reads. */
+static void hang_leader_beside_full_voter(struct majority_run *run)
+{
+    majority_run_probe(run);
+    majority_run_set_link(run, 0, 1, LINK_CUT);
+    majority_run_set_state(run, 1, VOTER_FULL);
+    majority_run_set_state(run, 0, VOTER_HUNG_LOG);
+    majority_run_for(run, DURATION);
+}
+
+/* Only the removed leader reaches a quorum, so a successor could not be elected. */
+static void remove_only_possible_leader(struct majority_run *run)
+{
+    majority_run_set_state(run, 1, VOTER_KILLED);
+    majority_run_set_state(run, 2, VOTER_KILLED);
+    majority_run_set_link(run, 3, 4, LINK_CUT);
+    majority_clients_remove(run->clients, run->places[0],
+                            sim_world_now(run->world) + SIM_S);
+    majority_run_probe(run);
+    majority_run_for(run, DURATION);
+}
+
 const struct majority_scenario majority_scenarios[] = {
     {"slow-voter", elect_with_slow_voters, 3, true, 0, 3},
     {"slow-voters", elect_with_slow_voters, 5, true, 0, 3},
@@ -130,5 +154,7 @@ const struct majority_scenario majority_scenarios[] = {
     {"slow-links", fill_slow_links, 3, false, 0, 0},
     {"blocked-leader", block_leader, 5, true, 8000, 3},
     {"freed-disks", free_unreachable_disks, 5, true, 8000, 3},
+    {"no-successor", hang_leader_beside_full_voter, 3, true, 0, 0},
+    {"removed-leader", remove_only_possible_leader, 5, true, 2000, 0},
     {NULL},
 };

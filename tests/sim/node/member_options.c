@@ -1,6 +1,8 @@
 #include "tests/sim/node/member_options.h"
 
+#include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "tests/sim/node/lease_keeper.h"
 
 #define EARLY_SEEDS_PPM   500000
@@ -31,5 +33,59 @@ void member_options_draw(struct node_cluster *cluster,
     }
     for (uint32_t i = 0; is_early && i < cluster->n_members; i++) {
         cluster->members[i].config.early_commit = sim_rng_chance(&rng, EARLY_MEMBERS_PPM);
+    }
+}
+
+/* Small ones are reached. */
+static void draw_limits(struct node_cluster *cluster,
+                        const struct node_sim_options *options, struct sim_rng *rng)
+{
+    uint64_t most = options->mix == MIX_WATCHES ? 20 : 100;
+
+    if (most < 100 || sim_rng_chance(rng, 850000)) {
+        node_cluster_shorten_logs(cluster, sim_rng_between(rng, 1, most),
+                                  sim_rng_between(rng, 1, most),
+                                  sim_rng_between(rng, 1, 2 * most));
+    }
+    if (sim_rng_chance(rng, 700000)) {
+        cluster->state_chunk = sim_rng_between(rng, 2 * KIB, 64 * KIB);
+    }
+    if (sim_rng_chance(rng, 500000)) {
+        uint64_t rate = sim_rng_between(rng, 20 * KIB, 500 * KIB);
+        size_t chunk = cluster->state_chunk ? cluster->state_chunk : LIMIT_STATE_CHUNK;
+
+        /* These rates are below the minimum of --state-stream-rate, at which every stream
+         * gets a chunk before it times out. Chunks must shrink to keep that true. */
+        cluster->state_chunk = u64_min(chunk, 2 * rate);
+        node_cluster_slow_streams(cluster, rate);
+    }
+    if (sim_rng_chance(rng, 700000)) {
+        cluster->watch_ring = KIB * sim_rng_between(rng, 1, 32);
+    }
+    if (options->mix == MIX_CIRCLES || sim_rng_chance(rng, 300000)) {
+        cluster->lock_steps = sim_rng_between(rng, 20, 80);
+    }
+}
+
+/* Most entries are applied in parts. With draws of its own, as outsiders_draw. */
+static void draw_pause(struct node_cluster *cluster,
+                       const struct node_sim_options *options)
+{
+    struct sim_rng rng = {options->seed ^ INT64_MAX};
+
+    if (sim_rng_chance(&rng, 600000)) {
+        cluster->pause = sim_rng_between(&rng, 1, 12);
+    }
+}
+
+void member_options_draw_limits(struct node_cluster *cluster,
+                                const struct node_sim_options *options,
+                                struct sim_rng *rng)
+{
+    draw_limits(cluster, options, rng);
+    draw_pause(cluster, options);
+    for (uint32_t i = 0; i < cluster->n_members && (options->focus || options->core);
+         i++) {
+        cluster->members[i].config.state_rate = 10 * MIB; /* their waits are short */
     }
 }
