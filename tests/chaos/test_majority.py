@@ -53,7 +53,7 @@ class Majority(holding.Jobs, unittest.TestCase):
             member.place.set_rules(self, ["ip saddr %s drop" % self.leader.host])
         self.addCleanup(self.heal)
         for member in members:
-            eventually("the link is closed", lambda: "peer-unreachable" in member.log_text()[
+            eventually("the link is closed", lambda: "peer-silent" in member.log_text()[
                 self.log_sizes[member]:], SECONDS)
         self.cluster.wait_writable(self.leader)
 
@@ -73,7 +73,8 @@ class Majority(holding.Jobs, unittest.TestCase):
 
     def assert_majority_commits(self, majority):
         for member in majority:
-            self.cluster.wait_writable(member, seconds=SECONDS)
+            eventually(member.name + " takes writes",
+                       lambda: member.client.put(b"key", b"value", timeout=8), SECONDS)
 
     def assert_leader_is_replaced(self, majority):
         self.assert_majority_commits(majority)
