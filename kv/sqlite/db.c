@@ -16,7 +16,7 @@
 /* Debian switches secure_delete on; mapped pages would count as resident memory. */
 #define SETTINGS                                                                         \
     "PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0;"                        \
-    "PRAGMA secure_delete = OFF; PRAGMA cache_size = -4096; PRAGMA mmap_size = 0;"       \
+    "PRAGMA secure_delete = FAST; PRAGMA cache_size = -4096; PRAGMA mmap_size = 0;"      \
     "PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON;"                           \
     "PRAGMA trusted_schema = OFF;"
 
@@ -188,7 +188,7 @@ void db_abandon(struct db *db)
 
 int db_overwrite(struct db *db, bool on, struct err *err)
 {
-    return db_exec(db, on ? "PRAGMA secure_delete = ON" : "PRAGMA secure_delete = OFF",
+    return db_exec(db, on ? "PRAGMA secure_delete = ON" : "PRAGMA secure_delete = FAST",
                    "choose whether deleted bytes are overwritten", err);
 }
 

@@ -82,8 +82,8 @@ void db_abandon(struct db *db);
 /* Runs statements that return nothing worth reading; what goes into the message. */
 int db_exec(struct db *db, const char *sql, const char *what, struct err *err);
 
-/* Whether what is deleted from now on is overwritten. SQLite's FAST would do it by half:
- * it leaves pages alone that are freed whole. */
+/* Whether what is deleted from now on is overwritten. Otherwise SQLite's FAST applies: it
+ * leaves pages alone that are freed whole, but clears a root page whose rows move on. */
 int db_overwrite(struct db *db, bool on, struct err *err);
 int db_int(struct db *db, const char *sql, int64_t *out, struct err *err);
 
