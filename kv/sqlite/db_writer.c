@@ -364,7 +364,8 @@ void db_writer_run(struct db_writer *writer, struct db_writer_task *task)
     if (task->checkpoint_frames >= 0 &&
         (rc == ERR_FULL || (rc == 0 && frames >= task->checkpoint_frames))) {
         (void)checkpoint(writer, task,
-                         rc == ERR_FULL || frames * DB_PAGE_BYTES > LONG_WAL);
+                         task->truncates_wal || rc == ERR_FULL ||
+                             frames * DB_PAGE_BYTES > LONG_WAL);
     }
     measure(writer);
 }

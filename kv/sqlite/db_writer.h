@@ -40,6 +40,7 @@ struct db_writer_task {
     int64_t compact_seq;       /* stored if all removals are done; -1: unchanged */
     bool syncs;                /* make all transactions survive a power cut */
     int64_t checkpoint_frames; /* checkpoint if the WAL has this many; -1: never */
+    bool truncates_wal;        /* in that checkpoint, even if it is short */
     unsigned plants;
 
     /* Results. */

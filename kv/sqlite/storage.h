@@ -27,6 +27,7 @@ struct storage {
     uint64_t written_ms;    /* when the last batch was handed over */
     uint64_t retry_ms;      /* no transaction before then */
     uint64_t checkpoint_ms; /* no checkpoint before then */
+    bool erase_wanted;      /* a compaction has ended since the WAL was truncated */
     /* See kv_make_durable; on_durable is NULL if nobody waits. */
     void (*on_durable)(void *owner, uint64_t applied);
     void *durable_owner;

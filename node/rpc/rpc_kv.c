@@ -179,12 +179,13 @@ void rpc_txn(struct call *call)
 
 /* ---- compaction ---- */
 
-/* A physical compaction is answered when this member has removed the old rows. */
+/* A physical compaction is answered when this member's database files have lost the old
+ * rows. */
 static void compact_removed(struct call *call)
 {
     Etcdserverpb__CompactionResponse reply = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
 
-    if (kv_compaction_done(call->node->kv)) {
+    if (kv_compaction_erased(call->node->kv)) {
         call_reply(call, &reply.base);
     }
 }

@@ -102,7 +102,7 @@ Test(call, a_physical_compaction_is_answered_when_the_rows_are_gone)
                  GRPC_OK, "%s", answer_text);
 
     cr_assert_leq(sim_world_now(world) - began, 40 * SIM_MS, "no timer");
-    cr_assert(kv_compaction_done(members[1].node->kv));
+    cr_assert(kv_compaction_erased(members[1].node->kv));
     cr_assert_eq(
         ((const Etcdserverpb__CompactionResponse *)answer_reply)->header->revision, 51);
     cr_assert_eq(ask("/etcdserverpb.KV/Compact", &req, NULL), GRPC_OUT_OF_RANGE);
