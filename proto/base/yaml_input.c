@@ -3,15 +3,10 @@
 #include "base/yaml_input.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 #define DIRECTIVES_MAX 16  /* of one document */
 #define PREFIX_MAX     256 /* bytes that a directive adds to each tag */
-
-struct counts {
-    size_t blocks;
-    size_t flows;
-    size_t directives;
-};
 
 static void start(yaml_parser_t *parser, struct slice text)
 {
@@ -23,7 +18,7 @@ static void start(yaml_parser_t *parser, struct slice text)
                                  text.len);
 }
 
-static int count(struct counts *counts, const yaml_token_t *token, struct err *err)
+static int count(struct yaml_counts *counts, const yaml_token_t *token, struct err *err)
 {
     switch (token->type) {
     case YAML_BLOCK_SEQUENCE_START_TOKEN:
@@ -62,26 +57,72 @@ static int count(struct counts *counts, const yaml_token_t *token, struct err *e
     return 0;
 }
 
-int yaml_input_open(yaml_parser_t *parser, struct slice text, size_t *line,
-                    struct err *err)
+/* Checks the tokens that begin before that byte. A token's index counts characters, so
+ * it is never ahead of its offset. */
+static int check_until(struct yaml_stream *stream, size_t offset)
 {
-    struct counts counts = {0};
-    yaml_token_t token;
-    bool ended = false;
-    int rc = 0;
+    while (stream->refusal.code == 0 && stream->checked < offset) {
+        yaml_token_t token;
 
-    start(parser, text);
-    while (rc == 0 && !ended && yaml_parser_scan(parser, &token) == 1) {
-        rc = count(&counts, &token, err);
-        ended = token.type == YAML_STREAM_END_TOKEN;
-        if (rc != 0) {
-            *line = token.start_mark.line + 1;
+        if (yaml_parser_scan(&stream->scanner, &token) != 1 ||
+            token.type == YAML_STREAM_END_TOKEN) {
+            stream->checked = SIZE_MAX; /* the parser ends here too */
+            break;
+        }
+        stream->checked = token.start_mark.index;
+        if (count(&stream->counts, &token, &stream->refusal) != 0) {
+            stream->line = token.start_mark.line + 1;
         }
         yaml_token_delete(&token);
     }
-    yaml_parser_delete(parser);
-    if (rc == 0) {
-        start(parser, text);
+    return stream->refusal.code;
+}
+
+static int read_checked(void *owner, unsigned char *bytes, size_t room, size_t *len)
+{
+    struct yaml_stream *stream = owner;
+
+    *len = u64_min(room, stream->text.len - stream->given);
+    if (check_until(stream, stream->given + *len) != 0) {
+        return 0;
     }
-    return rc;
+    if (*len > 0) {
+        memcpy(bytes, stream->text.ptr + stream->given, *len);
+    }
+    stream->given += *len;
+    return 1;
+}
+
+void yaml_stream_open(struct yaml_stream *stream, struct slice text)
+{
+    int ready;
+
+    *stream = (struct yaml_stream){.text = text};
+    start(&stream->scanner, text);
+    ready = yaml_parser_initialize(&stream->parser);
+    CHECK(ready == 1);
+    yaml_parser_set_input(&stream->parser, read_checked, stream);
+}
+
+void yaml_stream_close(struct yaml_stream *stream)
+{
+    yaml_parser_delete(&stream->parser);
+    yaml_parser_delete(&stream->scanner);
+}
+
+int yaml_input_open(yaml_parser_t *parser, struct slice text, size_t *line,
+                    struct err *err)
+{
+    struct yaml_stream stream;
+    int rc;
+
+    yaml_stream_open(&stream, text);
+    rc = check_until(&stream, SIZE_MAX);
+    yaml_stream_close(&stream);
+    if (rc != 0) {
+        *line = stream.line;
+        return err_set(err, rc, "%s", stream.refusal.text);
+    }
+    start(parser, text);
+    return 0;
 }
