@@ -26,6 +26,7 @@
 #include "cli/print/quote.h"
 
 #define PIPE_BYTES_MAX (256 * MIB)
+#define HEAD_BYTES     MIB /* that show the format, in any encoding */
 
 bool load_format_parse(const char *name, enum load_format *out)
 {
@@ -203,6 +204,12 @@ static int finish_settings(struct load_pairs *pairs, struct err *err)
                               pairs->profiles != NULL ? " for these profiles" : "");
 }
 
+static int refuse_size(const struct load_pairs *pairs, struct err *err)
+{
+    return err_set(err, ERR_TOO_BIG, "%s is larger than %llu MiB", pairs->path,
+                   LOAD_TEXT_MAX / MIB);
+}
+
 static int load_settings(struct load_pairs *pairs, struct slice text, struct err *err)
 {
     enum load_format format = pairs->format;
@@ -210,8 +217,7 @@ static int load_settings(struct load_pairs *pairs, struct slice text, struct err
     int rc;
 
     if (text.len > LOAD_TEXT_MAX) {
-        return err_set(err, ERR_TOO_BIG, "%s is larger than %llu MiB", pairs->path,
-                       LOAD_TEXT_MAX / MIB);
+        return refuse_size(pairs, err);
     }
     if (memchr(text.ptr, 0, text.len) != NULL) {
         return err_set(err, ERR_INVALID, "%s contains a zero byte; save it as UTF-8",
@@ -234,17 +240,39 @@ static int load_settings(struct load_pairs *pairs, struct slice text, struct err
     return rc == 0 ? finish_settings(pairs, err) : rc;
 }
 
+/* Only an export may exceed LOAD_TEXT_MAX, and the beginning shows whether it is one. */
+static int convert(struct load_pairs *pairs, enum encoding from, struct slice *bytes,
+                   struct err *err)
+{
+    struct slice head = slice_of(bytes->ptr, HEAD_BYTES);
+
+    if (bytes->len / from > LOAD_TEXT_MAX + 1 &&
+        encoding_convert(from, &pairs->arena, &head)) {
+        if (pairs->format == LOAD_DETECT && detect(pairs, head, err) != 0) {
+            return ERR_INVALID;
+        }
+        if (pairs->format >= LOAD_ENV) {
+            return refuse_size(pairs, err);
+        }
+    }
+    return encoding_convert(from, &pairs->arena, bytes)
+               ? 0
+               : err_set(err, ERR_INVALID, "%s is not valid %s; save it as UTF-8",
+                         pairs->path, from == ENCODING_UTF32 ? "UTF-32" : "UTF-16");
+}
+
 int load_text(struct load_pairs *pairs, struct slice bytes, struct err *err)
 {
     bool wide = bytes.len >= 4 && (memcmp(bytes.ptr, "\xff\xfe\0\0", 4) == 0 ||
                                    memcmp(bytes.ptr, "\0\0\xfe\xff", 4) == 0);
 
     /* Windows PowerShell writes redirected output as UTF-16. */
-    if ((wide || begins(bytes, "\xff\xfe") || begins(bytes, "\xfe\xff")) &&
-        !encoding_convert(wide ? ENCODING_UTF32 : ENCODING_UTF16, &pairs->arena,
-                          &bytes)) {
-        return err_set(err, ERR_INVALID, "%s is not valid %s; save it as UTF-8",
-                       pairs->path, wide ? "UTF-32" : "UTF-16");
+    if (wide || begins(bytes, "\xff\xfe") || begins(bytes, "\xfe\xff")) {
+        int rc = convert(pairs, wide ? ENCODING_UTF32 : ENCODING_UTF16, &bytes, err);
+
+        if (rc != 0) {
+            return rc;
+        }
     }
     if (begins(bytes, "\xef\xbb\xbf")) {
         bytes = slice_of(bytes.ptr + 3, bytes.len - 3);

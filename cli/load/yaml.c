@@ -14,7 +14,7 @@
 struct reader {
     struct load_pairs *pairs;
     struct slice text;
-    yaml_parser_t parser;
+    struct yaml_stream stream;
     yaml_event_t event;
     json_t *anchors;   /* by name: [node, values, height] */
     size_t deepest;    /* within the node being read */
@@ -49,12 +49,16 @@ static const char *find_invisible(const struct reader *r)
 
 static int advance(struct reader *r, struct err *err)
 {
-    const yaml_parser_t *parser = &r->parser;
+    const yaml_parser_t *parser = &r->stream.parser;
 
     yaml_event_delete(&r->event);
-    if (yaml_parser_parse(&r->parser, &r->event) == 1) {
+    if (yaml_parser_parse(&r->stream.parser, &r->event) == 1) {
         r->pairs->line = r->event.start_mark.line + 1;
         return 0;
+    }
+    if (r->stream.refusal.code != 0) {
+        r->pairs->line = r->stream.line;
+        return err_set(err, ERR_TOO_BIG, "%s", r->stream.refusal.text);
     }
     if (parser->error == YAML_MEMORY_ERROR) {
         return err_set(err, ERR_IO, "out of memory; split the file, or raise the limit");
@@ -323,11 +327,9 @@ static int read_document(struct reader *r, struct err *err)
 int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
 {
     struct reader r = {.pairs = pairs, .text = text};
-    int rc = yaml_input_open(&r.parser, text, &pairs->line, err);
+    int rc = 0;
 
-    if (rc != 0) {
-        return err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
-    }
+    yaml_stream_open(&r.stream, text);
     r.anchors = json_object();
     while (rc == 0 && r.event.type != YAML_STREAM_END_EVENT) {
         rc = advance(&r, err);
@@ -338,7 +340,7 @@ int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
         }
     }
     yaml_event_delete(&r.event);
-    yaml_parser_delete(&r.parser);
+    yaml_stream_close(&r.stream);
     json_decref(r.anchors);
     return rc;
 }

@@ -17,6 +17,7 @@
 #include "cli/filter/template.h"
 #include "cli/load/formats.h"
 #include "cli/print/quote.h"
+#include "cli/release/preflight.h"
 #include "cli/release/switching.h"
 #include "cli/run/child.h"
 
@@ -33,6 +34,7 @@ struct validation {
     const struct tree *tree; /* NULL: only what concerns hosts is checked */
     struct err unread;       /* why keys could not be read; code 0: they could */
     size_t warnings;
+    bool rejects_large; /* the cluster has rejected a request over LIMIT_REQUEST_MAX */
 };
 
 /* In order of severity. */
@@ -252,6 +254,22 @@ int validate_template(struct slice path, struct slice content, struct err *err)
     return rc == 0 ? 0 : ERR_INVALID;
 }
 
+/* Whether the write will fail for its size. Only etcd can accept such a file. */
+static bool is_oversized(struct validation *v, const char *path, size_t size)
+{
+    struct preflight check;
+    struct err ignored;
+
+    if (size > LIMIT_REQUEST_MAX && !v->rejects_large) {
+        if (preflight_open(&check, v->client, false, &ignored) == 0) {
+            preflight_count(&check, slice_str(path), PREFLIGHT_ABSENT, LIMIT_REQUEST_MAX);
+            v->rejects_large = preflight_size(&check, &ignored) == ERR_TOO_BIG;
+        }
+        preflight_close(&check);
+    }
+    return size > LIMIT_REQUEST_MAX && v->rejects_large;
+}
+
 static enum fault find_fault(struct validation *v, const char *path, struct slice content,
                              struct err *err)
 {
@@ -259,6 +277,9 @@ static enum fault find_fault(struct validation *v, const char *path, struct slic
     enum fault fault = FAULT_NONE;
     struct template template;
 
+    if (is_oversized(v, path, content.len)) {
+        return FAULT_NONE; /* parsing it would only delay the refusal */
+    }
     if (!slice_ends_with(slice_str(path), FILTER_TEMPLATE)) {
         return parse_data(path, content, err);
     }

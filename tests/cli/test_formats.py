@@ -124,6 +124,14 @@ class Nested(Case):
             self.assertIn(limit, self.load(name, content, *options, code=INPUT))
 
 
+class Oversized(Case):
+    def test_import_does_not_parse_a_file_that_the_cluster_cannot_store(self) -> None:
+        self.write("large/a.yaml", b"a: 1\na: 2\n" + b"#\n" * (6 << 20))
+        result = self.expect(INPUT, "import", self.path("large"), "--prefix", BASE, "--strict")
+        self.assertIn(b"exceeds the cluster's request size limit", result.stderr)
+        self.assertNotIn(b"warning", result.stderr)
+
+
 class Settings(Case):
     def test_every_way_of_saving_gives_the_same_keys(self) -> None:
         for name, content in ((".env", 'a="é\nb"\n# c\nd=1\n'),
