@@ -68,6 +68,17 @@ class JsonGateway(unittest.TestCase):
         self.assertEqual((status, reply["error"]), (400, "etcdserver: request is too large"))
         self.assertEqual(self.rest.open("kv/put", "x" * 4 * MIB).status, 413)
 
+    def test_requests_past_a_limit_get_the_documented_status(self):
+        def transactions(levels):
+            return '{"success":[{"request_txn":' * (levels - 1) + "{}" + "}]}" * (levels - 1)
+
+        for levels, status in ((65, 200), (66, 500), (130, 500), (131, 400)):
+            self.assertEqual(self.rest.call("kv/txn", transactions(levels))[0], status, levels)
+        self.assertEqual(self.rest.call("kv/txn", {"compare": [{}] * 65536})[0], 400)
+        self.assertEqual(self.put(LARGE + 512 * 1024 + 100)[0], 429)
+        self.assertIn(" 431 ", raw(self.member, REQUEST % ("1.1", "X: " + "x" * 17000, "\r\n")))
+        self.assertIn(" 414 ", raw(self.member, "POST /%s HTTP/1.1\r\n\r\n" % ("x" * 2048)))
+
     def test_a_reply_that_is_too_large_is_not_built(self):
         def peak_bytes():
             with open("/proc/%d/status" % self.member.process.pid, encoding="ascii") as status:
