@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/files/foreign_entry.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
 #include "cli/release/hosts.h"
@@ -66,7 +67,11 @@ static void log_rejection(struct reload *r, const struct rollout_event *cause)
 {
     const struct rollout *state = &r->state;
 
-    if (state->trial.phase != PHASE_IDLE) {
+    if (state->trial.phase != PHASE_IDLE && r->install.swap.folder != NULL &&
+        folder_swap_is_mixed(&r->install.swap)) {
+        log_versions("Refused %s, whose files may be mixed with those of %s: %s\n",
+                     &state->candidate.version, &state->now, state->verdicts.latest.why);
+    } else if (state->trial.phase != PHASE_IDLE) {
         log_versions(cause->kind == ROLLOUT_HALTED ? "Skipped %s, keeping %s: %s\n"
                                                    : "Refused %s, keeping %s: %s\n",
                      &state->candidate.version, &state->now, state->verdicts.latest.why);
@@ -84,7 +89,8 @@ static void log_addition(struct reload *r, const char *path)
 
     if (!r->logged_addition) {
         fprintf(stderr,
-                "%s in %s is not part of the release; the next switch removes it.\n",
+                "%s in %s is not part of the release; the next switch removes it, "
+                "unless another account protects it.\n",
                 shown, r->install.swap.folder);
     }
     r->logged_addition = true;
@@ -107,8 +113,25 @@ static int update_backup(struct reload *r)
     return rc;
 }
 
+static void log_foreign_entry(const char *folder)
+{
+    char *path = folder != NULL ? foreign_entry_find(folder, NULL) : NULL;
+
+    if (path != NULL) {
+        char *shown = plain_text(slice_str(path), PATH_SHOWN);
+
+        fprintf(stderr,
+                "%s is not part of the release, but stays: it belongs to another "
+                "account.\n",
+                shown);
+        free(shown);
+        free(path);
+    }
+}
+
 static void note_replaced(struct reload *r)
 {
+    log_foreign_entry(r->install.swap.folder);
     r->restored = r->logged_addition = false;
     local_edits_reset(r->edits);
 }
