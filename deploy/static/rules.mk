@@ -31,7 +31,7 @@ $(STATIC)/libraries/packages: static-libraries
 
 # The linker warns about each function of glibc that could load a module, which no_modules.c
 # prevents. Its output is therefore shown only after a failure.
-$(STATIC)/kvd: $(call daemon,$(DAEMON)) | $(LLHTTP)
+$(STATIC)/kvd: $(call daemon,$(DAEMON)) $(B)/daemon | $(LLHTTP)
 $(STATIC)/kvctl: $(B)/rel/cli/main.o $(call libs,rel,$(LIBS_CLI))
 $(STATIC)/kvd $(STATIC)/kvctl: $(call obj,rel,$(wildcard deploy/static/*.c)) \
     $(STATIC)/libraries/packages deploy/static/rules.mk

@@ -1,5 +1,6 @@
 #!/usr/bin/env tests/tools/python
-"""Which targets use LTO, and which libraries make static upgrades. Uses dry runs and a fake apt."""
+"""Which targets use LTO, how libraft is linked, and which libraries make static upgrades. Uses dry
+runs and a fake apt."""
 
 import os
 import pathlib
@@ -28,7 +29,10 @@ FAKES = {
 }
 
 
-class Lto(unittest.TestCase):
+class DryRuns(unittest.TestCase):
+    def setUp(self) -> None:
+        self.build = self.enterContext(tempfile.TemporaryDirectory())
+
     def make(self, *words: str) -> str:
         return subprocess.run(["make", "B=" + self.build, "CC=gcc", *words], cwd=ROOT, check=True,
                               env={"PATH": os.environ["PATH"]}, stdout=subprocess.PIPE,
@@ -42,14 +46,55 @@ class Lto(unittest.TestCase):
         self.make("--touch", goal)
         return commands
 
+
+class Lto(DryRuns):
     def test_only_the_local_cluster_is_built_without_it(self) -> None:
-        self.build = self.enterContext(tempfile.TemporaryDirectory())
         self.assertNotIn("-flto", self.pretend("up"))
         for goals in ("", "install", "up install", "bench", "tarball"):
             self.assertIn(f"ln -f {self.build}/lto/kvd", self.make("--dry-run", *goals.split()))
         self.assertRegex(self.make("--dry-run", self.build + "/static/kvd"), "-flto.*-static-pie")
         self.pretend("all")
         self.assertNotIn("/rel/kvd ", self.make("--dry-run", "up"))
+
+    def test_a_make_that_only_starts_the_tests_causes_no_link(self) -> None:
+        self.pretend("up")
+        self.make("--dry-run", "check")
+        self.assertNotRegex(self.make("--dry-run", "LTO=0", self.build + "/kvctl",
+                                      self.build + "/rel/kvd"), "LINK|rcs")
+
+    def test_the_daemon_follows_the_choice_even_if_it_is_newer(self) -> None:
+        daemon = self.build + "/kvd"
+        for flavor in ("lto", "rel"):
+            self.pretend(f"{self.build}/{flavor}/kvd")
+        for lto, flavor in (("0", "rel"), ("1", "lto"), ("0", "rel")):
+            self.make("LTO=" + lto, daemon)
+            self.assertTrue(os.path.samefile(daemon, f"{self.build}/{flavor}/kvd"))
+            self.assertNotIn("ln -f", self.make("--dry-run", "LTO=" + lto, daemon))
+
+
+class Libraft(DryRuns):
+    def option(self, *words: str) -> str:
+        commands = self.make("--dry-run", "LTO=0", *words, self.build + "/kvd")
+        return re.findall(r"(\S+) -luv ", commands)[0]
+
+    def test_the_archive_is_linked_unless_overridden(self) -> None:
+        self.assertEqual(self.option(), "-l:libraft.a")
+        self.assertEqual(self.option("RAFT=-lraft"), "-lraft")
+
+    def test_an_archive_must_be_usable_and_beside_the_shared_library(self) -> None:
+        def build(command: str) -> None:
+            subprocess.run(command, shell=True, cwd=self.build, check=True)
+
+        pathlib.Path(self.build, "raft.c").write_text(
+            "int n; int *raft_init(void) { return &n; } void raft_step(void) {}")
+        local = "LDFLAGS=-L" + self.build
+        build("gcc -shared -fPIC -o libraft.so raft.c")
+        self.assertEqual(self.option(local), "-lraft")
+        build("gcc -c -fno-pic -mcmodel=large raft.c && ar rcs libraft.a raft.o")
+        if os.uname().machine == "x86_64":  # where such code cannot be position-independent
+            self.assertEqual(self.option(local), "-lraft")
+        build("gcc -c -fPIC raft.c && ar rcs libraft.a raft.o")
+        self.assertEqual(self.option(local), "-l:libraft.a")
 
 
 class PatchedLibraries(unittest.TestCase):
