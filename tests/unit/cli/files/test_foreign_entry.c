@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 #include <sys/inotify.h>
+#include <sys/prctl.h>
 
 #include "cli/files/folder_swap.h"
 #include "tests/unit/cli/folder_rig.h"
@@ -30,6 +31,7 @@ static void stop(void)
 {
     folder_swap_close(&swap);
     cr_assert_eq(seteuid(getuid()), 0);
+    prctl(PR_SET_DUMPABLE, 1); /* seteuid cleared it, but LeakSanitizer needs it */
     rig_stop();
 }
 

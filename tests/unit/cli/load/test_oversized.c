@@ -38,7 +38,8 @@ static size_t repeat(size_t at, const char *text, size_t times)
 
 static void expect_refusal(size_t end, const char *text)
 {
-    repeat(end, "---\n", (READABLE - end) / 4);
+    end = repeat(end, "---\n", (READABLE - end) / 4);
+    repeat(end, "\n", READABLE - end);
 
     cr_assert_eq(load_yaml(&pairs, slice_of(bytes, LOAD_TEXT_MAX), &err), ERR_TOO_BIG,
                  "%s", err.text);
