@@ -77,7 +77,8 @@ void forward_queued(struct proposals *m, uint64_t leader, uint64_t term)
     LIST_FOREACH_SAFE (pos, &m->queued) {
         struct proposal *op = container_of(pos, struct proposal, place);
 
-        if ((congested && !batch_is_renewal(op->command)) || stranded_drops_copy(m, op)) {
+        if ((congested && !batch_is_renewal(op->command)) ||
+            stranded_withholds_copy(m, op, term)) {
             continue;
         }
         if (m->batch.n == COMMANDS_MAX || batch_is_full(&m->batch, op->size)) {
