@@ -18,6 +18,10 @@
  * passwords beyond ASCII would not match. */
 static const char prefix[] = "$2b$";
 
+/* The first bytes of a real password's salt, and how bcrypt's base64 spells them. */
+static const uint8_t real_salt[] = {0x9b, 0x17, 0xc0, 0xb6, 0x07, 0x27};
+static const char real_text[] = "kvd.real";
+
 static bool is_too_long(const char *password)
 {
     return strnlen(password, PASSWORD_MAX + 1) > PASSWORD_MAX;
@@ -55,6 +59,17 @@ int password_hash(const char *password, unsigned cost,
                            sizeof(settings)) != NULL);
     CHECK(compute(password, settings, out));
     return 0;
+}
+
+void password_mark_real(uint8_t salt[PASSWORD_SALT_LEN])
+{
+    memcpy(salt, real_salt, sizeof(real_salt));
+}
+
+bool password_is_real(struct slice hash)
+{
+    return hash.len == PASSWORD_HASH_LEN &&
+           memcmp(hash.ptr + PREFIX_LEN, real_text, sizeof(real_text) - 1) == 0;
 }
 
 bool password_matches(const char *password, struct slice hash)

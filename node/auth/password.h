@@ -20,6 +20,14 @@ int password_hash(const char *password, unsigned cost,
                   const uint8_t salt[PASSWORD_SALT_LEN], char out[PASSWORD_HASH_LEN + 1],
                   struct err *err);
 
+/* Gives the salt of a real password a fixed beginning, by which password_is_real knows
+ * its hash. Ten bytes stay random. Every version of kvd verifies such a hash. */
+void password_mark_real(uint8_t salt[PASSWORD_SALT_LEN]);
+
+/* False for the empty password and a removed one, but also for a hash from a client, from
+ * etcd or from kvd 0.9.0 and earlier. */
+bool password_is_real(struct slice hash);
+
 /* Is this the password? False also for what is not a hash. */
 bool password_matches(const char *password, struct slice hash);
 

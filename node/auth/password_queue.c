@@ -300,6 +300,9 @@ static void prepare(struct passwords *passwords, struct password_job *job,
     }
     job->cost = passwords->cost;
     env_random(passwords->env, job->salt, sizeof(job->salt));
+    if (job->is_real) {
+        password_mark_real(job->salt);
+    }
 }
 
 static bool is_full(const struct passwords *passwords, const struct spot *spot)

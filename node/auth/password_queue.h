@@ -33,6 +33,7 @@ struct password_job {
     void (*done)(struct password_job *job);
     struct slice client;         /* client address; borrowed until done */
     bool compare;                /* verify against hash; false: create a hash */
+    bool is_real;                /* of a new hash: see password_mark_real */
     struct slice hash;           /* if empty, fails after the usual time */
     struct signer_claims claims; /* the user and other token claims */
     const struct signer *signer; /* signs a token on a match, or NULL */

@@ -302,7 +302,10 @@ static void take_password(struct call *call)
     } else if (is_short(call, password)) {
         refuse_short(call);
     } else {
-        work_start(work_new(call), password, hashed);
+        struct work *work = work_new(call);
+
+        work->job.is_real = password[0] != '\0';
+        work_start(work, password, hashed);
     }
 }
 
@@ -498,10 +501,11 @@ static void compared(struct call *call)
     }
 }
 
-/* An empty password never makes the holder of a certificate another user. Its own user
- * continues without a token, which would outlive a revoked key. The gateway needs a
- * token, so there the password must match too. Returns whether the call was answered. */
-static bool answer_by_certificate(struct call *call, const char *name)
+/* An empty password never makes the holder of a certificate another user, and never
+ * stands in for a real one. Otherwise the certificate's user continues without a token,
+ * which would outlive a revoked key. The gateway needs a token, so there the password
+ * must match too. Returns whether the call was answered. */
+static bool answer_by_certificate(struct call *call, const char *name, struct slice hash)
 {
     Etcdserverpb__AuthenticateResponse reply = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
     enum authz_holder holder = authz_certificate_holder(call, name);
@@ -510,7 +514,8 @@ static bool answer_by_certificate(struct call *call, const char *name)
     if (holder == AUTHZ_HOLDER_UNKNOWN || (is_own && call->from_gateway)) {
         return false;
     }
-    call_answer(call, login_status(call, name, is_own), &reply.base);
+    call_answer(call, login_status(call, name, is_own && !password_is_real(hash)),
+                &reply.base);
     return true;
 }
 
@@ -531,7 +536,8 @@ static void compare_now(struct call *call)
         call_fail(call, API_NO_PASSWORD_USER);
         return;
     }
-    if (req->password[0] == '\0' && answer_by_certificate(call, req->name)) {
+    if (req->password[0] == '\0' &&
+        answer_by_certificate(call, req->name, user.password)) {
         return;
     }
     work->tries++;

@@ -1,6 +1,8 @@
 #!/usr/bin/env tests/tools/python
-"""An empty password never makes the holder of a certificate another user."""
+"""An empty password never makes the holder of a certificate another user, and never stands in
+for a real password."""
 
+import base64
 import json
 import os
 import unittest
@@ -22,6 +24,7 @@ NEEDS = ["servers"]
 
 AUTH = "etcdserverpb.Auth/"
 FAST = {"--bcrypt-cost": "4"}
+UNMARKED_HASH = b"$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"
 WRONG = "invalid user ID or password"
 
 
@@ -85,6 +88,21 @@ class Managed(unittest.TestCase):
         self.alice.kvctl("--user", "alice:", "lock", "job", "--", "true")
         self.cluster.kvctl("cert", "revoke", key_id(self.alice))
         self.assertRaisesRegex(Failed, "revoked", log_in, self.api(self.alice), "alice")
+
+    def test_the_own_certificate_does_not_replace_a_real_password(self) -> None:
+        self.start()
+        guest = self.api(self.guest)
+        self.assertRaisesRegex(Failed, WRONG, log_in, guest, "guest")
+        self.assertTrue(log_in(guest, "guest", "secret"))
+        self.root.call(AUTH + "UserChangePassword", name="guest")
+        self.assertEqual(log_in(guest, "guest"), "")
+        self.root.call(AUTH + "UserChangePassword", name="guest", password="another")
+        self.assertRaisesRegex(Failed, WRONG, log_in, guest, "guest")
+
+        # Like a hash from 0.9.0, this one could be that of a removed password.
+        self.root.call(AUTH + "UserChangePassword", name="guest",
+                       hashedPassword=base64.b64encode(UNMARKED_HASH).decode())
+        self.assertEqual(log_in(guest, "guest"), "")
 
     def audited_logins(self) -> list[Any]:
         with open(self.audit_log, encoding="utf-8") as file:

@@ -88,3 +88,20 @@ Test(password, what_is_not_a_hash_matches_nothing)
         cr_assert_not(password_matches("allmine", slice_str(rows[i])), "%s", rows[i]);
     }
 }
+
+Test(password, only_a_marked_salt_makes_a_hash_real)
+{
+    uint8_t marked[PASSWORD_SALT_LEN];
+    char hash[PASSWORD_HASH_LEN + 1];
+
+    memcpy(marked, salt, sizeof(marked));
+    password_mark_real(marked);
+
+    cr_assert_eq(memcmp(marked + 6, salt + 6, PASSWORD_SALT_LEN - 6), 0);
+    cr_assert_eq(password_hash("secret", PASSWORD_COST_MIN, marked, hash, NULL), 0);
+    cr_assert(password_is_real(slice_str(hash)));
+    cr_assert(password_matches("secret", slice_str(hash)));
+    cr_assert_eq(password_hash("secret", PASSWORD_COST_MIN, salt, hash, NULL), 0);
+    cr_assert_not(password_is_real(slice_str(hash)));
+    cr_assert_not(password_is_real(slice_str("")));
+}
