@@ -50,6 +50,9 @@ bool node_started(const struct node *node);
 #define NODE_TEXT_MAX 64
 void node_describe(const struct node *node, char text[NODE_TEXT_MAX]);
 
+/* A rough estimate of the memory that this member may release. After node_finish. */
+uint64_t node_held_bytes(const struct node *node);
+
 /* Counters of this member, for the rim to add to and to show. */
 struct metrics *node_metrics(struct node *node);
 

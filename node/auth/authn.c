@@ -87,6 +87,12 @@ void authn_add_local_token(struct authn *authn, const char *text, const char *us
                env_mono_ms(authn->env));
 }
 
+size_t authn_count_tokens(const struct authn *authn)
+{
+    return tokens_count(&authn->simple) + tokens_count(&authn->checked) +
+           tokens_count(&authn->foreign);
+}
+
 uint64_t authn_n_voided(const struct authn *authn)
 {
     return authn->n_voided;

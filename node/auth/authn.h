@@ -55,6 +55,9 @@ void authn_add_local_token(struct authn *authn, const char *text, const char *us
 /* As long as this is the same, who was known is known still; signed tokens aside. */
 uint64_t authn_n_voided(const struct authn *authn);
 
+/* The tokens that are kept in memory. */
+size_t authn_count_tokens(const struct authn *authn);
+
 /* What came with a call. */
 struct credentials {
     const char *token;     /* "": none */

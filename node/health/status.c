@@ -7,6 +7,12 @@
 #include "node/health/voters.h"
 #include "node/node_parts.h"
 
+/* For node_held_bytes, rather too much than too little. */
+#define CONNECTION_BYTES (64 * KIB)
+#define CALL_BYTES       (8 * KIB)
+#define ITEM_BYTES       512        /* a watcher, lease or auth token */
+#define TASK_BYTES       (16 * MIB) /* a second database, or its copy */
+
 /* The state machine is not open yet. */
 static bool is_loading(const struct node *node)
 {
@@ -125,4 +131,24 @@ void node_get_health(struct node *node, struct health *out)
     out->needs_state = snapshot_install_needed(node);
     readiness_describe(node, out->waits_for, sizeof(out->waits_for));
     watch_get_stats(node->kv, &out->watches);
+}
+
+/* The size of the rows stands for the users, roles and request IDs among them. */
+uint64_t node_held_bytes(const struct node *node)
+{
+    const struct kv_stats *kv = &node->upkeep.stats;
+    const struct calls *calls = &node->calls;
+    const struct snapshot_install *install = &node->snapshot_install;
+    uint64_t n_tasks = (uint64_t)(node->defrag.phase == DEFRAG_RUNNING) +
+                       snapshot_install_needed(node) + (install->copy.id != 0) +
+                       !discards_idle(&install->discards) + node->n_backups;
+    struct watch_stats watches;
+
+    watch_get_stats(node->kv, &watches);
+    return kv->index_bytes + kv->cache_bytes + (uint64_t)kv->db_bytes_in_use +
+           watches.bytes + proposals_pending_bytes(node->proposals) +
+           calls->memory.received.held + calls->memory.unsent.held +
+           calls->accounts.oversized + conns_count(node->conns) * CONNECTION_BYTES +
+           calls->n * CALL_BYTES + n_tasks * TASK_BYTES +
+           (watches.watches + kv->leases + authn_count_tokens(&node->authn)) * ITEM_BYTES;
 }
