@@ -56,6 +56,17 @@ static void take_members(struct node *node, struct inspection *found)
     }
 }
 
+static void warn_of_short_log(const struct inspection *found, const char *dir)
+{
+    if (found->missing_mark != 0) {
+        log_warn("log-ends-early",
+                 "the Raft log ends before the last committed entry, as in a copy of a "
+                 "running member; later writes are lost unless another member has them",
+                 LOG_TEXT("data_dir", dir), LOG_UINT("last_index", found->log.last),
+                 LOG_UINT("committed_index", found->missing_mark));
+    }
+}
+
 static int refuse(enum condition condition, enum goal goal, struct err *err)
 {
     if (goal == GOAL_FORCE) {
@@ -88,6 +99,7 @@ static int act(struct node *node, struct inspection *found, struct err *err)
     case ACTION_OPEN:
     case ACTION_CONVERT:
         node->put_back = found->is_put_back ? found->current.number : 0;
+        warn_of_short_log(found, node->config->data_dir);
         take_members(node, found);
         return 0;
     case ACTION_PASS:

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/remedy.h"
+#include "node/datadir/commit_mark.h"
 #include "node/datadir/contents.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/replaced.h"
@@ -134,6 +135,28 @@ static void compare_log(struct inspection *found, const char *dir)
     }
 }
 
+/* COMMITTED names only synced entries, so no crash tears one of them. A log that merely
+ * ends early is accepted, because copying a running member's files has that result. */
+static void compare_mark(struct inspection *found, struct disk *disk, const char *dir)
+{
+    uint64_t index;
+    uint64_t term;
+
+    if (found->fit_err.code != 0 || !commit_mark_read(disk, dir, &index, &term) ||
+        index <= found->log.last || index <= found->current.seed_index) {
+        return;
+    }
+    found->missing_mark = index;
+    if (found->log.torn) {
+        err_set(&found->log_err, ERR_CORRUPT,
+                "%s/log: entry %" PRIu64 " was committed, but is damaged or half copied; "
+                "if the other members have a quorum, start this member with --rejoin; "
+                "to open a copy or the only member without the writes from that entry "
+                "on, delete %s/COMMITTED",
+                dir, found->log.last + 1, dir);
+    }
+}
+
 static void read_log(struct inspection *found, struct env *env, const char *dir)
 {
     struct err err;
@@ -145,6 +168,7 @@ static void read_log(struct inspection *found, struct env *env, const char *dir)
         found->log_err = err;
     } else {
         compare_log(found, dir);
+        compare_mark(found, env->disk, dir);
     }
 }
 

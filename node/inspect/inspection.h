@@ -41,6 +41,7 @@ struct inspection {
     struct raftlog_contents log; /* asked_term is that of the database's last entry */
     struct raftlog_configuration configuration; /* the log's latest */
     struct err log_err;                         /* includes the vote */
+    uint64_t missing_mark;                      /* COMMITTED, if beyond the log; or 0 */
     enum fit fit;
     struct err fit_err;        /* FIT_SHORT and FIT_OTHER_TERM */
     struct membership members; /* empty: unknown */

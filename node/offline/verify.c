@@ -227,6 +227,11 @@ static bool check_log(struct verify *verify)
            "log", log->begin + 1, log->last, log->n_segments, log->term,
            log->torn ? "; an incomplete write at the end, which the next start discards"
                      : "");
+    if (verify->found->missing_mark != 0) {
+        printf("%-9s warning: it ends before the committed entry %" PRIu64
+               ", as in a copy of a running member\n",
+               "log", verify->found->missing_mark);
+    }
     return true;
 }
 
