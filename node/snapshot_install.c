@@ -240,7 +240,8 @@ static void reset_derived_state(struct node *node)
 }
 
 /* A state that diverged to a later revision cannot be replaced in a running member: scans
- * and waiting calls hold its revisions. The next start opens the snapshot. */
+ * and waiting calls hold its revisions. The next start opens the snapshot, and sets the
+ * marked database aside. */
 static int switch_files(struct node *node, const struct kv *fresh, unsigned number,
                         const struct fetch_begin *of, const char *old_path,
                         struct err *err)
@@ -255,7 +256,6 @@ static int switch_files(struct node *node, const struct kv *fresh, unsigned numb
     if (rc != 0 || can_replace) {
         return rc;
     }
-    discard_keep_files(node->env->disk, old_path);
     return err_set(err, ERR_STALE,
                    "this member had diverged and was ahead of the majority's state, "
                    "which it has now stored; start this member again to resume");

@@ -57,9 +57,7 @@ struct backup {
 
 static void backup_free(struct backup *backup)
 {
-    if (backup->file != NULL) {
-        backup->node->env->disk->ops->close(backup->file);
-    }
+    snapshot_source_close_file(&backup->node->snapshot_install.copy, backup->file);
     EVP_MD_CTX_free(backup->sha);
     free(backup->block);
     free(backup->trailer);

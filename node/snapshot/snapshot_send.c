@@ -155,11 +155,7 @@ static void serving_end(struct serving *serving, bool abort, uint64_t now_ms)
 
 static void serving_free(struct serving *serving)
 {
-    struct disk *disk = env_of(serving)->disk;
-
-    if (serving->file != NULL) {
-        disk->ops->close(serving->file);
-    }
+    snapshot_source_close_file(serving->server->options.copy, serving->file);
     serving->server->n--;
     list_del(&serving->place);
     buf_close(&serving->in);

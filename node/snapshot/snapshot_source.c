@@ -52,12 +52,42 @@ void snapshot_source_init(struct snapshot_source *copy,
 
 /* ---- the end of one ---- */
 
+struct closing {
+    struct env_job job;
+    struct snapshot_source *copy;
+    struct disk_file *file;
+};
+
+static void run_closing(struct env_job *job)
+{
+    struct closing *closing = container_of(job, struct closing, job);
+
+    disk_of(closing->copy)->ops->close(closing->file);
+}
+
+static void on_closed(struct env_job *job)
+{
+    struct closing *closing = container_of(job, struct closing, job);
+
+    closing->copy->n_closing--;
+    free(closing);
+}
+
+void snapshot_source_close_file(struct snapshot_source *copy, struct disk_file *file)
+{
+    if (file != NULL && copy->is_stopped) {
+        disk_of(copy)->ops->close(file);
+    } else if (file != NULL) {
+        struct closing *closing = mem_alloc(sizeof(*closing));
+
+        *closing = (struct closing){{.run = run_closing, .done = on_closed}, copy, file};
+        copy->n_closing++;
+        env_submit(copy->options.env, ENV_LANE_BULK, &closing->job);
+    }
+}
+
 static void free_slice(struct snapshot_source *copy)
 {
-    if (copy->file != NULL) {
-        disk_of(copy)->ops->close(copy->file);
-        copy->file = NULL;
-    }
     digest_free(copy->digest);
     copy->digest = NULL;
     free(copy->slice);
@@ -74,6 +104,8 @@ void snapshot_source_drop(struct snapshot_source *copy)
     if (copy->state == COPY_FILLING || copy->state == COPY_WHOLE) {
         disk_of(copy)->ops->unlink(disk_of(copy), copy->path);
     }
+    snapshot_source_close_file(copy, copy->file);
+    copy->file = NULL;
     if (copy->state != COPY_NONE) {
         copy_move(copy, COPY_NONE);
     }
@@ -168,9 +200,10 @@ static void copy_failed(struct snapshot_source *copy, uint64_t now_ms)
     copy_fail(copy, now_ms);
 }
 
+/* A new copy may need the space of the previous one. */
 static void begin(struct snapshot_source *copy, uint64_t now_ms)
 {
-    if (copy->is_deferred ||
+    if (copy->is_deferred || copy->n_closing > 0 ||
         !kv_copy_begin(copy->options.kv, copy->at_least, &copy->of)) {
         copy->again_ms = now_ms + AGAIN_MS;
         return;
@@ -263,7 +296,7 @@ uint64_t snapshot_source_deadline_ms(const struct snapshot_source *copy)
 
 bool snapshot_source_idle(const struct snapshot_source *copy)
 {
-    return !copy->working;
+    return !copy->working && copy->n_closing == 0;
 }
 
 /* ---- its users ---- */
@@ -386,6 +419,11 @@ struct backup_about snapshot_source_about(const struct snapshot_source *copy,
         .hash = copy->of.hash,
         .size = copy->of.size,
     };
+}
+
+void snapshot_source_stop(struct snapshot_source *copy)
+{
+    copy->is_stopped = true;
 }
 
 void snapshot_source_close(struct snapshot_source *copy)

@@ -49,7 +49,10 @@ struct snapshot_source {
     uint64_t unused_ms; /* since when there are none */
     struct env_job job; /* one slice */
     bool working;       /* it is under way */
+    /* Open until the copy is dropped, so that the unlink frees nothing. */
     struct disk_file *file;
+    size_t n_closing; /* see snapshot_source_close_file */
+    bool is_stopped;
     uint8_t *slice;   /* LIMIT_COPY_SLICE bytes */
     bool is_outdated; /* see snapshot_source_outdate */
     bool is_shared;   /* others than one client want it */
@@ -82,6 +85,10 @@ bool snapshot_source_take(struct snapshot_source *copy, uint64_t offset, uint8_t
 /* The copy with that id, if it is still there, is used by one less. */
 void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t now_ms);
 
+/* Closes a file of this or an earlier copy, or NULL, on the bulk lane. The last close of
+ * a deleted file frees its blocks, which can take seconds. */
+void snapshot_source_close_file(struct snapshot_source *copy, struct disk_file *file);
+
 /* A former user still reads the copy with that id, so its idle time starts again. */
 void snapshot_source_touch(struct snapshot_source *copy, uint64_t id, uint64_t now_ms);
 
@@ -106,6 +113,9 @@ bool snapshot_source_idle(const struct snapshot_source *copy);
 
 /* It goes, whoever uses it; idle. */
 void snapshot_source_drop(struct snapshot_source *copy);
+
+/* The event loop has ended: from now on, files are closed at once. */
+void snapshot_source_stop(struct snapshot_source *copy);
 void snapshot_source_close(struct snapshot_source *copy);
 
 #endif

@@ -244,7 +244,8 @@ static void program_fatal(void *owner, const char *text)
     sim_world_at(member->cluster->world, 0, on_gone, member, 0);
 }
 
-static const struct sim_program program = {program_turn, program_deadline, program_fatal};
+static const struct sim_program program = {program_turn, program_deadline, program_fatal,
+                                           .serves = true};
 
 static int finish_start(struct node_member *member, struct err *err);
 
@@ -672,6 +673,7 @@ void node_member_read(struct node_member *member)
 
 void node_member_read_no_more(struct node_member *member)
 {
+    sim_world_act_outside();
     sqlite3_close_v2(member->reader);
     member->reader = NULL;
 }

@@ -3,6 +3,8 @@
 #include "tests/sim/world/sim_disk.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +14,7 @@
 #include "tests/sim/world/sim_file.h"
 #include "tests/sim/world/sim_names.h"
 #include "tests/sim/world/sim_rng.h"
+#include "tests/sim/world/sim_world.h"
 
 #define NEVER       UINT64_MAX
 #define SECTOR_SIZE 512
@@ -107,6 +110,27 @@ static size_t maybe_short(struct sim_disk *sim, uint64_t offset, size_t len)
     return (offset / SECTOR_SIZE + sectors) * SECTOR_SIZE - offset;
 }
 
+/* ---- freeing blocks ---- */
+
+static void check_freed(struct sim_disk *sim, uint64_t bytes, const char *how,
+                        const char *path)
+{
+    if (bytes >= SIM_DISK_LARGE && sim_world_is_on_loop(&sim->disk)) {
+        fprintf(stderr, "the event loop frees %" PRIu64 " bytes: %s %s\n", bytes, how,
+                path);
+        abort();
+    }
+}
+
+/* The inode, which may be NULL, has lost its name or a handle, or is about to. */
+static void check_released(struct sim_disk *sim, const struct sim_inode *inode,
+                           const char *how, const char *path)
+{
+    if (inode != NULL && inode->content != NULL && inode->n_handles == 0) {
+        check_freed(sim, sim_file_size(inode->content), how, path);
+    }
+}
+
 /* ---- struct disk_ops ---- */
 
 static int sim_open(struct disk *disk, const char *path, int flags,
@@ -135,6 +159,7 @@ static int sim_open(struct disk *disk, const char *path, int flags,
         change_names(sim, NULL, path, inode);
     }
     inode->refs++;
+    inode->n_handles++;
     sim->n_handles++;
     *out = mem_zero(sizeof(**out));
     **out = (struct disk_file){.sim = sim,
@@ -214,6 +239,7 @@ static int sim_truncate(struct disk_file *file, uint64_t size)
     if (rc == 0) {
         uint64_t now = sim_file_size(file->inode->content);
 
+        check_freed(file->sim, size < now ? now - size : 0, "truncation of", "a file");
         file->sim->used -= size < now ? now - size : 0;
         sim_file_resize(file->inode->content, &file->sim->rng, size);
         file->sim->changes_made++;
@@ -250,6 +276,10 @@ static void sim_close(struct disk_file *file)
             file->inode->locked = false;
         }
         file->sim->n_handles--;
+        file->inode->n_handles--;
+        if (!sim_names_has_inode(&file->sim->names, file->inode)) {
+            check_released(file->sim, file->inode, "last close of", "a deleted file");
+        }
         sim_inode_drop(&file->sim->names, file->inode);
         free(file);
     }
@@ -267,6 +297,7 @@ static int sim_rename(struct disk *disk, const char *from, const char *to)
     if (inode == NULL || !sim_names_has_parent(&sim->names, to)) {
         return -ENOENT;
     }
+    check_released(sim, sim_names_find(&sim->names, to), "rename over", to);
     change_names(sim, from, to, inode);
     return 0;
 }
@@ -286,6 +317,7 @@ static int sim_unlink(struct disk *disk, const char *path)
     if (inode->content == NULL && !sim_names_is_empty(&sim->names, path)) {
         return -ENOTEMPTY;
     }
+    check_released(sim, inode, "unlink of", path);
     change_names(sim, NULL, path, NULL);
     return 0;
 }

@@ -6,7 +6,10 @@
  * systems often keep more: syncing a new file there keeps its name, too.)
  *
  * Every call that does I/O counts; a call can be made to fail, or to be the last one
- * before the power goes. Handles from before a crash only fail and can be closed. */
+ * before the power goes. Handles from before a crash only fail and can be closed.
+ *
+ * The process aborts if a serving member's event loop frees SIM_DISK_LARGE bytes at once,
+ * by an unlink, a last close, a truncation or a rename. */
 #ifndef KVD_SIM_WORLD_SIM_DISK_H
 #define KVD_SIM_WORLD_SIM_DISK_H
 
@@ -17,6 +20,7 @@
 #include "base/limits.h"
 
 #define SIM_DISK_CAPACITY (300 * MIB)
+#define SIM_DISK_LARGE    (16 * KIB) /* less than any database or its copy */
 
 struct sim_disk;
 

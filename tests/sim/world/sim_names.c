@@ -121,6 +121,16 @@ struct sim_inode *sim_names_find(const struct sim_names *names, const char *path
     return name != NULL ? name->inode : NULL;
 }
 
+bool sim_names_has_inode(const struct sim_names *names, const struct sim_inode *inode)
+{
+    for (size_t i = 0; i < names->seen.n; i++) {
+        if (names->seen.items[i].inode == inode) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool sim_names_is_dir(const struct sim_names *names, const char *path)
 {
     const struct sim_inode *inode = sim_names_find(names, path);

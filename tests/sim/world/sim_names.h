@@ -15,6 +15,7 @@ struct sim_file;
 /* A file, or a directory. */
 struct sim_inode {
     unsigned refs;
+    unsigned n_handles; /* of these */
     bool locked;
     struct sim_file *content; /* NULL: a directory */
 };
@@ -41,6 +42,7 @@ struct sim_names {
 
 /* NULL when there is none, as seen. Directories are without a slash at the end. */
 struct sim_inode *sim_names_find(const struct sim_names *names, const char *path);
+bool sim_names_has_inode(const struct sim_names *names, const struct sim_inode *inode);
 bool sim_names_is_dir(const struct sim_names *names, const char *path);
 bool sim_names_has_parent(const struct sim_names *names, const char *path);
 

@@ -3,11 +3,13 @@
 #include "tests/sim/world/sim_disk.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <string.h>
 
 #include <criterion/criterion.h>
 
 #include "base/limits.h"
+#include "tests/sim/world/sim_world.h"
 
 #define SEEDS 200
 
@@ -388,4 +390,92 @@ Test(sim_disk, same_seed_loses_the_same)
     }
 
     cr_assert_eq(memcmp(seen[0], seen[1], sizeof(seen[0])), 0);
+}
+
+/* ---- the event loop must not free a large file ---- */
+
+static void (*in_turn)(void);
+static struct disk_file *large;
+
+static void run_in_turn(void *owner)
+{
+    in_turn();
+}
+
+static uint64_t no_deadline(void *owner)
+{
+    return UINT64_MAX;
+}
+
+/* The file "large" is open when the program's turn begins. */
+static void serve(void (*turn)(void))
+{
+    static const struct sim_program program = {run_in_turn, no_deadline, .serves = true};
+    struct sim_world *world = sim_world_new(1);
+
+    begin(1);
+    large = must_open("large", DISK_CREATE);
+    cr_assert_eq(disk->ops->allocate(large, SIM_DISK_LARGE), 0);
+    in_turn = turn;
+    sim_host_run(sim_host_new(world, 1, disk), &program, NULL);
+    while (sim_world_step(world, 2 * SIM_S)) {
+    }
+    sim_world_free(world);
+}
+
+static void unlink_open(void)
+{
+    disk->ops->unlink(disk, "large");
+}
+
+static void unlink_closed(void)
+{
+    disk->ops->close(large);
+    unlink_open();
+}
+
+static void close_unlinked(void)
+{
+    unlink_open();
+    disk->ops->close(large);
+}
+
+static void truncate_all(void)
+{
+    disk->ops->truncate(large, 0);
+}
+
+static void rename_over(void)
+{
+    disk->ops->close(large);
+    disk->ops->close(must_open("small", DISK_CREATE));
+    disk->ops->rename(disk, "small", "large");
+}
+
+Test(sim_disk, the_loop_may_unlink_a_large_file_that_is_open)
+{
+    serve(unlink_open);
+    cr_assert_not(exists("large"));
+    disk->ops->close(large);
+    end();
+}
+
+Test(sim_disk, an_unlink_on_the_loop_aborts, .signal = SIGABRT)
+{
+    serve(unlink_closed);
+}
+
+Test(sim_disk, a_last_close_on_the_loop_aborts, .signal = SIGABRT)
+{
+    serve(close_unlinked);
+}
+
+Test(sim_disk, a_truncation_on_the_loop_aborts, .signal = SIGABRT)
+{
+    serve(truncate_all);
+}
+
+Test(sim_disk, a_replacing_rename_on_the_loop_aborts, .signal = SIGABRT)
+{
+    serve(rename_over);
 }
