@@ -42,6 +42,7 @@ OPTIONS = {
 REWRITE_SECONDS = 4  # within which a member begins an automatic rewrite
 ARCHIVE_SECONDS = 2  # within which kvd archives a write
 TRIM_SECONDS = 12  # within which kvd returns free memory
+LONGEST = "longest event-loop iteration, ms"  # only kvd reports it
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 HTTP2_SETTINGS_ACK = bytes([0, 0, 0, 4, 1, 0, 0, 0, 0])
 
@@ -87,6 +88,16 @@ class Store(Meter):
 
     def revision(self) -> int:
         return self.client.range(b"none").header.revision
+
+    def note_longest_iteration(self) -> None:
+        """The metric covers one process, so call this before the member stops."""
+        if self.is_kvd and self.member.running():
+            self.costs[LONGEST] = max(self.costs.get(LONGEST, 0.0),
+                                      self.member.metric("kvd_turn_own_max_seconds") * 1e3)
+
+    def terminate(self) -> None:
+        self.note_longest_iteration()
+        self.member.terminate(LIMIT_SECONDS)
 
     def wait_ready(self) -> None:
         self.cluster.wait_ready(seconds=LIMIT_SECONDS)
@@ -200,7 +211,9 @@ def automatic_backups(store: Store, scale: int) -> None:
         with store.cost("update all keys", writes=True):
             store.write(transactions(b"key/", numbers, 256))
             time.sleep(ARCHIVE_SECONDS)
-        store.member.terminate(LIMIT_SECONDS)
+        eventually("the backup's copy of the database is deleted",
+                   lambda: not os.path.exists(store.member.data_dir + "/copy.db"), LIMIT_SECONDS, 1)
+        store.terminate()
 
 
 def large_store(store: Store, scale: int) -> None:
@@ -220,7 +233,7 @@ def large_store(store: Store, scale: int) -> None:
     store.settle()
     with store.cost("compact a tenth", writes=True):
         store.client.compact(store.revision(), physical=True)
-    store.member.terminate(LIMIT_SECONDS)
+    store.terminate()
     store.cluster.start()
     store.wait_ready()
     store.settle()
@@ -263,6 +276,7 @@ def at_both_sizes(work: Callable[[Store, int], None],
                     work(store, scale)
                 except Failed as failure:
                     raise measure.LoadFailed("a request failed: %s" % failure) from None
+                store.note_longest_iteration()
                 costs.append(store.costs)
         return {"errors": 0, "growth": {name: [one[name] for one in costs] for name in costs[0]}}
     return run
@@ -271,9 +285,11 @@ def at_both_sizes(work: Callable[[Store, int], None],
 def print_growth(workload: str, results: dict[str, list[Result]]) -> None:
     """Prints the medians of each system's rounds, and their ratio at the larger size."""
     print("\n%-44s %-14s%12s%12s%12s" % (workload, "", "small", "large", "growth"))
-    for name in next(iter(results.values()))[0]["growth"]:
+    for name in dict.fromkeys(name for rounds in results.values() for name in rounds[0]["growth"]):
         large = {}
         for system, rounds in results.items():
+            if name not in rounds[0]["growth"]:
+                continue
             small, large[system] = map(statistics.median,
                                        zip(*(one["growth"][name] for one in rounds)))
             print("  %-42s %-14s%12.1f%12.1f%12s" % (
