@@ -86,7 +86,7 @@ static void member_fatal(void *owner, const char *text)
 }
 
 static const struct sim_program member_program = {member_turn, member_deadline,
-                                                  member_fatal};
+                                                  member_fatal, .serves = true};
 
 static inline void set_text(char **field, char *text)
 {
