@@ -60,7 +60,8 @@ class Recovery:
     def check_files(self) -> None:
         for options in self.staying:
             if self.served.get(options["name"]) and not self.facts.get("command"):
-                self.bed.must(["kvd", "verify", "--data-dir", options["data-dir"]])
+                output = self.bed.must(["kvd", "verify", "--data-dir", options["data-dir"]])
+                require("warning:" not in output, "COMMITTED is ahead of the log: " + output)
         path, saved = self.facts.get("snapshot", ("", False))
         if saved or os.path.exists(path):
             self.bed.must(["kvctl", "snapshot", "status", path])
