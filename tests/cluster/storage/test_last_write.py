@@ -81,7 +81,7 @@ class LastWrite(unittest.TestCase):
         self.damage(member)
         self.assertEqual(verify(member)[0], 1)
         self.cluster.start(member)
-        eventually("the files are set aside", lambda: "data-set-aside" in member.log_text(), SECONDS)
+        eventually("the files are moved", lambda: "data-set-aside" in member.log_text(), SECONDS)
         self.cluster.wait_ready()
         self.assertEqual(member.client.get(b"last").value, VALUE)
 
