@@ -345,6 +345,8 @@ Test(stranded, a_delayed_copy_of_a_long_lease_waits_for_the_next_term)
     grant_long(LONG_LEASE);
     lose_renewal(LONG_LEASE);
     delay_copy();
+    cr_assert_lt(time_left(LONG_LEASE)->ttl, LONG_LEASE - 3, "an old copy was sent");
+
     raftlog_transfer(members[leader].node->log,
                      members[follower % 3 + 1].node->members.self);
     sim_host_wake(members[leader].host);
