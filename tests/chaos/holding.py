@@ -95,21 +95,30 @@ class Faults:
             eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
 
 
+def connection_options(user, endpoints):
+    files = user.tls_files()
+    return ["--endpoints", ",".join("https://" + one for one in endpoints), "--cacert",
+            files["ca_file"], "--cert", files["cert_file"], "--key", files["key_file"]]
+
+
 class Jobs(Faults):
     """Each member of a cluster from kvd init has one holder under kvctl, Go and Python."""
 
     cluster_type = PlacedCluster
 
-    def hold(self, name, endpoints, ttl):
-        """Adds to `holders` a function for each client, which returns whether it lost its lock."""
+    def start_job(self, lock, endpoints, ttl):
         app = self.cluster.app
-        files = app.tls_files()
-        job = self.spawn([KVCTL, "--endpoints", ",".join("https://" + one for one in endpoints),
-                          "--cacert", files["ca_file"], "--cert", files["cert_file"],
-                          "--key", files["key_file"], "lock", "/kvctl/" + name, "--ttl", str(ttl),
-                          "--", "sh", "-c", "echo started; exec sleep 600"], stdout=subprocess.PIPE,
+        job = self.spawn([KVCTL, *connection_options(app, endpoints), "lock", lock, "--ttl",
+                          str(ttl), "--", "sh", "-c", "echo started; exec sleep 600"],
+                         stdout=subprocess.PIPE,
                          env=dict(app.environment, KVCTL_DIAL_TIMEOUT="", KVCTL_COMMAND_TIMEOUT=""))
         self.assertEqual(job.stdout.readline(), b"started\n")
+        return job
+
+    def hold(self, name, endpoints, ttl):
+        """Adds to `holders` a function for each client, which returns whether it lost its lock."""
+        files = self.cluster.app.tls_files()
+        job = self.start_job("/kvctl/" + name, endpoints, ttl)
         self.holders["kvctl on " + name] = lambda: job.poll() is not None
         for kind, command in (("Go", drivers.GO), ("Python", drivers.PYTHON)):
             driver = self.enterContext(contextlib.closing(

@@ -6,12 +6,10 @@ their locks. kvctl status and kvctl why name the cause of the election. Needs ro
 import json
 import os
 import shutil
-import subprocess
 import unittest
 
 from tests.chaos import holding, world
 from tests.harness.cluster import eventually
-from tests.harness.managed import KVCTL
 from tests.lib import drivers
 
 STAGE = 3
@@ -62,15 +60,6 @@ class Majority(holding.Jobs, unittest.TestCase):
         self.log_sizes = {member: len(member.log_text()) for member in self.cluster.members}
         self.followers = self.cluster.followers()
 
-    def abandon_lock(self):
-        """Its lease expires only once the cluster commits again."""
-        job = self.spawn([KVCTL, "--fixed-endpoints", "--endpoints", self.leader.client_url,
-                          "lock", "/abandoned", "--ttl", "4", "--", "sh", "-c",
-                          "echo started; exec sleep 60"], stdout=subprocess.PIPE,
-                         env=self.cluster.app.environment)
-        self.assertEqual(job.stdout.readline(), b"started\n")
-        job.kill()
-
     def assert_majority_commits(self, majority):
         for member in majority:
             eventually(member.name + " takes writes",
@@ -79,16 +68,16 @@ class Majority(holding.Jobs, unittest.TestCase):
     def assert_leader_is_replaced(self, majority):
         self.assert_majority_commits(majority)
         admin = self.cluster.members[0]
-        endpoints = ",".join(member.client_url for member in majority)
+        options = holding.connection_options(admin, [member.endpoint for member in majority])
         cause = r"m\d gave up the leader %s\b.* after waiting .* for a commit" % self.leader.name
 
-        status = admin.kvctl("--endpoints", endpoints, "status", "-w", "json", check=False)
+        status = admin.kvctl(*options, "status", "-w", "json", check=False)
         warnings = json.loads(status.stdout)["warnings"]
         self.assertRegex(str([one for one in warnings if one["kind"] == "commit-timeout"]), cause)
-        self.assertRegex(admin.kvctl("--endpoints", endpoints, "status", check=False).stdout, cause)
+        self.assertRegex(admin.kvctl(*options, "status", check=False).stdout, cause)
 
         def explain():
-            text = admin.kvctl("--endpoints", endpoints, "why", "/abandoned", check=False).stdout
+            text = admin.kvctl(*options, "why", "/abandoned", check=False).stdout
             return "was lost" in text and text
 
         self.assertRegex(eventually("the abandoned lock is lost", explain, SECONDS, 1), cause)
@@ -98,7 +87,7 @@ class Majority(holding.Jobs, unittest.TestCase):
         self.start(TTL, **options)
         size = len(self.cluster.members)
         self.cut_links(*self.followers[:size // 2])
-        self.abandon_lock()
+        self.start_job("/abandoned", [self.leader.endpoint], 6).kill()
         strike()
         self.assert_leader_is_replaced(self.followers)
 
