@@ -13,9 +13,10 @@ struct holder_scene {
 };
 
 enum holder_allowance {
-    ALLOWS_PAUSE = 1 << 0,   /* of lease time or a member: leases may expire late */
-    ALLOWS_OUTAGE = 1 << 1,  /* the fault can keep a quorum from committing in time */
-    ALLOWS_SILENCE = 1 << 2, /* a member stops without closing its connections */
+    ALLOWS_PAUSE = 1 << 0,    /* of lease time or a member: leases may expire late */
+    ALLOWS_OUTAGE = 1 << 1,   /* the fault can keep a quorum from committing in time */
+    ALLOWS_SILENCE = 1 << 2,  /* a member stops without closing its connections */
+    ALLOWS_ELECTION = 1 << 3, /* like ALLOWS_PAUSE, but only until a leader is elected */
 };
 
 struct holder_scenario {

@@ -36,6 +36,13 @@ void member_options_draw(struct node_cluster *cluster,
     }
 }
 
+static void set_snapshot_rate(struct node_cluster *cluster, uint64_t bytes_per_second)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        cluster->members[i].config.state_rate = bytes_per_second;
+    }
+}
+
 /* Small ones are reached. */
 static void draw_limits(struct node_cluster *cluster,
                         const struct node_sim_options *options, struct sim_rng *rng)
@@ -57,7 +64,7 @@ static void draw_limits(struct node_cluster *cluster,
         /* These rates are below the minimum of --state-stream-rate, at which every stream
          * gets a chunk before it times out. Chunks must shrink to keep that true. */
         cluster->state_chunk = u64_min(chunk, 2 * rate);
-        node_cluster_slow_streams(cluster, rate);
+        set_snapshot_rate(cluster, rate);
     }
     if (sim_rng_chance(rng, 700000)) {
         cluster->watch_ring = KIB * sim_rng_between(rng, 1, 32);
@@ -84,8 +91,7 @@ void member_options_draw_limits(struct node_cluster *cluster,
 {
     draw_limits(cluster, options, rng);
     draw_pause(cluster, options);
-    for (uint32_t i = 0; i < cluster->n_members && (options->focus || options->core);
-         i++) {
-        cluster->members[i].config.state_rate = 10 * MIB; /* their waits are short */
+    if (options->focus || options->core) {
+        set_snapshot_rate(cluster, 10 * MIB); /* these modes wait only briefly */
     }
 }

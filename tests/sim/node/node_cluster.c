@@ -775,13 +775,6 @@ void node_cluster_shorten_logs(struct node_cluster *cluster, uint64_t count,
     }
 }
 
-void node_cluster_slow_streams(struct node_cluster *cluster, uint64_t rate)
-{
-    for (uint32_t i = 0; i < cluster->n_members; i++) {
-        cluster->members[i].config.state_rate = rate;
-    }
-}
-
 void node_cluster_shorten_io(struct node_cluster *cluster, uint32_t per_million)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++) {

@@ -122,9 +122,6 @@ void node_cluster_use_tls(struct node_cluster *cluster);
 void node_cluster_shorten_logs(struct node_cluster *cluster, uint64_t count,
                                uint64_t keep, uint64_t hold);
 
-/* Before the members are started: states are streamed so slowly, in bytes a second. */
-void node_cluster_slow_streams(struct node_cluster *cluster, uint64_t rate);
-
 /* Before the members are started: they know but the first cluster version at their first
  * few starts, and the cluster is raised so long after all know the latest. */
 void node_cluster_begin_old(struct node_cluster *cluster, struct sim_rng *rng,
