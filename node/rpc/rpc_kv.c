@@ -180,12 +180,15 @@ void rpc_txn(struct call *call)
 /* ---- compaction ---- */
 
 /* A physical compaction is answered when this member's database files have lost the old
- * rows. */
+ * rows. While the database is being copied, its file cannot change, possibly for longer
+ * than clients wait. The answer then comes once the removal is committed. */
 static void compact_removed(struct call *call)
 {
     Etcdserverpb__CompactionResponse reply = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
+    const struct node *node = call->node;
+    bool is_copied = node->snapshot_install.copy.state == COPY_FILLING;
 
-    if (kv_compaction_erased(call->node->kv)) {
+    if (is_copied ? kv_compaction_done(node->kv) : kv_compaction_erased(node->kv)) {
         call_reply(call, &reply.base);
     }
 }

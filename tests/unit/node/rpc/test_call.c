@@ -108,6 +108,32 @@ Test(call, a_physical_compaction_is_answered_when_the_rows_are_gone)
     cr_assert_eq(ask("/etcdserverpb.KV/Compact", &req, NULL), GRPC_OUT_OF_RANGE);
 }
 
+Test(call, a_physical_compaction_does_not_wait_for_a_copy_of_the_database)
+{
+    Etcdserverpb__CompactionRequest req = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
+    struct node *node = members[1].node;
+    struct snapshot_source *copy = &node->snapshot_install.copy;
+    static char value[MIB];
+
+    memset(value, 'v', sizeof(value) - 1);
+    for (int i = 0; i < 16; i++) {
+        cr_assert_eq(put("k", value), GRPC_OK);
+    }
+    /* A client that takes no slice delays each of them. */
+    while (snapshot_source_use(copy, 0, 0, true, node->turn_ms, NULL) == 0) {
+        cr_assert_eq(put("other", "v"), GRPC_OK);
+    }
+    req.revision = 4;
+    req.physical = true;
+
+    cr_assert_eq(ask("/etcdserverpb.KV/Compact", &req, NULL), GRPC_OK, "%s", answer_text);
+
+    cr_assert_eq(copy->state, COPY_FILLING);
+    cr_assert(kv_compaction_done(node->kv));
+    run_ms(2000);
+    cr_assert(kv_compaction_erased(node->kv));
+}
+
 /* One that asks for the same large page again and again. */
 Test(call, a_client_that_takes_nothing_gets_no_more_built, .timeout = 60)
 {
