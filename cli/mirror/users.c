@@ -3,6 +3,7 @@
  * What only the target has is named, and kept: it may be meant for that site. */
 #include "cli/mirror/users.h"
 
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,7 @@
 
 #define ROOT         "root"
 #define SECRET_BYTES 16
+#define HASH_LEN     60 /* of bcrypt */
 
 struct copy {
     struct mirror *m;
@@ -23,6 +25,7 @@ struct copy {
     const Etcdserverpb__AuthRoleListResponse *roles; /* of the target */
     const Etcdserverpb__AuthUserListResponse *users;
     size_t n_extra; /* users, roles and grants that only the target has */
+    bool is_kvd;    /* the target; false also for an old kvd */
 };
 
 static bool has(char *const *names, size_t n, const char *name)
@@ -137,19 +140,30 @@ static int copy_role(struct copy *copy, char *name, struct err *err)
 
 /* ---- users ---- */
 
+/* kvd gets a random hash, because it would take a random password for a real one, and
+ * refuse the empty password with the user's own certificate. Others get a password,
+ * because etcd 3.4 ignores a hash, and would create an open account. */
 static int add_user(struct copy *copy, char *name, struct err *err)
 {
     Etcdserverpb__AuthUserAddRequest add = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
     const ProtobufCMessage *ignored;
     uint8_t secret[SECRET_BYTES];
     char password[2 * SECRET_BYTES + 1];
+    char hash[HASH_LEN + 1];
+    char base64[HASH_LEN / 3 * 4 + 1];
 
     if (getrandom(secret, sizeof(secret), 0) != (ssize_t)sizeof(secret)) {
         return err_set(err, ERR_IO, "cannot obtain random bytes from the system");
     }
     hex_encode(secret, SECRET_BYTES, password);
     add.name = name;
-    add.password = password;
+    if (copy->is_kvd) {
+        snprintf(hash, sizeof(hash), "$2b$10$%.22s%.31s", password, password);
+        EVP_EncodeBlock((uint8_t *)base64, (const uint8_t *)hash, HASH_LEN);
+        add.hashedpassword = base64;
+    } else {
+        add.password = password;
+    }
     return ask(copy, &copy->m->to, &client_user_add, &add.base, &ignored, err);
 }
 
@@ -221,9 +235,12 @@ enum exit_code users_copy(struct mirror *m, struct err *err)
     struct copy copy = {.m = m, .arena = {.max = LIMIT_CLIENT_ARENA}};
     const Etcdserverpb__AuthRoleListResponse *roles;
     const Etcdserverpb__AuthUserListResponse *users;
+    struct timelines timelines;
     int rc = list(&copy, &m->from, &roles, &users, err);
 
     rc = rc == 0 ? list(&copy, &m->to, &copy.roles, &copy.users, err) : rc;
+    rc = rc == 0 ? side_timelines(&m->to, &timelines, err) : rc;
+    copy.is_kvd = rc == 0 && timelines.n > 0;
     for (size_t i = 0; rc == 0 && i < roles->n_roles; i++) {
         if (strcmp(roles->roles[i], ROOT) != 0) {
             rc = copy_role(&copy, roles->roles[i], err);

@@ -104,6 +104,19 @@ class Managed(unittest.TestCase):
                        hashedPassword=base64.b64encode(UNMARKED_HASH).decode())
         self.assertEqual(log_in(guest, "guest"), "")
 
+    def test_a_user_from_the_mirror_has_no_real_password_until_one_is_set(self) -> None:
+        self.start()
+        source = self.enterContext(Cluster("empty-password-source", 1, FAST)).start_and_wait()
+        self.enterContext(api_of(source.members[0])).call(AUTH + "UserAdd", name="app")
+        await_request_ids([self.member])
+        self.member.kvctl("mirror", "users", "--from", source.members[0].client_url)
+        user = self.cluster.login("app")
+        app = self.api(user)
+        self.assertEqual(log_in(app, "app"), "")
+        self.assertIn(WRONG, self.gateway(user, "app")["message"])
+        self.root.call(AUTH + "UserChangePassword", name="app", password="secret")
+        self.assertRaisesRegex(Failed, WRONG, log_in, app, "app")
+
     def audited_logins(self) -> list[Any]:
         with open(self.audit_log, encoding="utf-8") as file:
             return [json.loads(line) for line in file if "Authenticate" in line]
