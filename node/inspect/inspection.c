@@ -149,11 +149,11 @@ static void compare_mark(struct inspection *found, struct disk *disk, const char
     found->missing_mark = index;
     if (found->log.torn) {
         err_set(&found->log_err, ERR_CORRUPT,
-                "%s/log: entry %" PRIu64 " was committed, but is damaged or half copied; "
-                "if the other members have a quorum, start this member with --rejoin; "
-                "to open a copy or the only member without the writes from that entry "
-                "on, delete %s/COMMITTED",
-                dir, found->log.last + 1, dir);
+                "entry %" PRIu64 " of the Raft log was committed, but is damaged or half "
+                "copied; if the other members have a quorum, start this member with "
+                "--rejoin; to open a copy or the only member without the writes from "
+                "that entry on, delete %s/COMMITTED",
+                found->log.last + 1, dir);
     }
 }
 

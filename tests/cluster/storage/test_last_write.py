@@ -5,6 +5,7 @@ import glob
 import os
 import shutil
 import subprocess
+import tempfile
 import unittest
 
 from tests.harness import report
@@ -18,10 +19,14 @@ MARK = b"the last value"
 VALUE = MARK + bytes(2048)  # like the sectors that an interrupted write leaves
 
 
-def verify(member: Member) -> tuple[int, str]:
-    ended = subprocess.run([SERVER, "verify", "--data-dir", member.data_dir], capture_output=True,
+def verify_directory(data_dir: str) -> tuple[int, str]:
+    ended = subprocess.run([SERVER, "verify", "--data-dir", data_dir], capture_output=True,
                            text=True, timeout=SECONDS, check=False)
     return ended.returncode, ended.stdout
+
+
+def verify(member: Member) -> tuple[int, str]:
+    return verify_directory(member.data_dir)
 
 
 def last_segment(member: Member) -> str:
@@ -75,6 +80,13 @@ class LastWrite(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertEqual(member.client.get(b"first").value, b"1")
         self.assertIsNone(member.client.get(b"last"))
+
+    def test_a_long_path_to_the_mark_is_not_cut_off(self) -> None:
+        member = self.write_and_kill()
+        self.damage(member)
+        copy = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "d" * 160)
+        shutil.copytree(member.data_dir, copy)
+        self.assertIn("delete %s/COMMITTED\n" % copy, verify_directory(copy)[1])
 
     def test_one_of_three_rejoins_with_the_write(self) -> None:
         member = self.write_and_kill(size=3)
