@@ -65,7 +65,8 @@ type members struct {
 	failovers  int     // since then
 	history    uint64  // the newest timeline at the latest greeting, or else the cluster ID
 	recovery   recovery
-	refused    string // an endpoint of a replaced cluster, since the last successful greeting
+	succession succession // at the latest greeting
+	refused    string     // an endpoint of a replaced cluster, since the last successful greeting
 }
 
 // recovery is the newest one that the client has followed. It has replaced all clusters of a lower rank.
@@ -90,6 +91,7 @@ func (r recovery) replaced(history *timelinesResponse) bool {
 // follow records a newer recovery, which makes the earlier greetings worthless. A test copy replaces nothing.
 func (ms *members) follow(history *timelinesResponse) {
 	s := history.Succession
+	ms.succession = *cmp.Or(s, &succession{})
 	if s == nil || history.Header == nil || s.TestCopy || s.Rank == 0 ||
 		history.origin() == ms.recovery.origin && s.Rank <= ms.recovery.rank {
 		return

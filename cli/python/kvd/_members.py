@@ -87,6 +87,7 @@ class Members:
         self.current.balanced = len(self._configured) == 1
         self.cluster_id = 0  # 0: not known yet, like the origin
         self._origin = 0
+        self._succession = (0, False)  # at the latest greeting: the rank, and if it is a test copy
         self.refresh: Callable[[], None] = lambda: None  # applies the changes of a context
         self._fixed = False  # it discovers no members
         self._rank = 0  # of the newest recovery that the client has followed
@@ -148,9 +149,16 @@ class Members:
     def follow(self, history: Message) -> None:
         """Records a newer recovery, which makes the earlier greetings worthless."""
         rank, is_test_copy = history.message(3).integer(1), history.message(3).integer(2)
-        origin = history.message(2).integer(1)
+        origin, self._succession = history.message(2).integer(1), (rank, bool(is_test_copy))
         if rank > (self._rank if origin == self._recovered_origin else 0) and not is_test_copy:
             self.note_recovery(origin, rank, history.cluster_id(), history.revision())
+
+    def identity(self) -> tuple[int, int, int, bool]:
+        """The cluster's ID, origin and rank, and whether it is a test copy."""
+        return self.cluster_id, self._origin, *self._succession
+
+    def recovered_rank(self, origin: int) -> int:
+        return self._rank if origin == self._recovered_origin else 0
 
     def note_recovery(self, origin: int, rank: int, cluster_id: int, revision: int) -> None:
         self._recovered_origin, self._recovered_id = origin, cluster_id

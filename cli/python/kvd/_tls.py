@@ -31,6 +31,9 @@ class Tls:
         self._paths = [None if path is None else pathlib.Path(path).absolute()
                        for path in (ca, key, cert)]
 
+    def certificate_path(self) -> Optional[pathlib.Path]:
+        return self._paths[2]
+
     def _read(self) -> list[Optional[bytes]]:
         """Outside a login directory, programs may rely on what newer versions of gRPC do: empty
         CAs select the default ones, and an empty key and certificate together mean none."""

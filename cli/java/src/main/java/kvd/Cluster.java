@@ -13,6 +13,7 @@ final class Cluster {
     private final List<Connection> admitted = new ArrayList<>();
     private volatile List<Endpoint> discovered = List.of();
     private volatile Endpoint preferred; // of the newest connection
+    private volatile Message admittedHistory = Message.EMPTY;
     private long origin;
     private long minimumRank;
     private long currentRank;
@@ -23,6 +24,11 @@ final class Cluster {
 
     Login login() {
         return login;
+    }
+
+    /** The ListTimelinesResponse of the newest connection; empty before the first. */
+    Message history() {
+        return admittedHistory;
     }
 
     boolean isKnown() {
@@ -54,6 +60,7 @@ final class Cluster {
         if (!succession.flag(Field.SUCCESSION_TEST_COPY)) {
             minimumRank = rank;
         }
+        admittedHistory = history;
         origin = itsOrigin;
         currentRank = rank;
         preferred = connection.endpoint();
