@@ -22,7 +22,8 @@ import (
 
 const (
 	cachePatience = 3 * time.Second // after which the cache is used
-	settingsPause = time.Second     // before the key is read again after an error
+	settingsPause = time.Second     // before a failed read of the key or write of the cache is repeated
+	byteOrderMark = "\uFEFF"
 )
 
 // ErrInvalidSettings means that the settings key is missing or empty, or that the parser has rejected
@@ -38,6 +39,7 @@ type Settings[T any] struct {
 	parser   func([]byte) (T, error)
 	cache    *settingsCache // may be nil
 	document []byte         // of current; nil: there is none yet
+	source   *cacheSource   // of a cached document, until it has been checked
 	open     context.Context
 	cancel   context.CancelFunc
 	changed  signal
@@ -54,6 +56,7 @@ type Settings[T any] struct {
 //
 // cache is the path of a file for the last valid document, or empty. With such a document, the call also
 // succeeds if the key is invalid or the cluster is silent for 3 seconds, but not if access is denied.
+// The cache of another cluster is ignored.
 func NewSettings[T any](ctx context.Context, c *Client, key string, parse func([]byte) (T, error), cache string) (*Settings[T], error) {
 	s := &Settings[T]{client: c, key: key, parser: parse}
 	if cache != "" {
@@ -61,15 +64,10 @@ func NewSettings[T any](ctx context.Context, c *Client, key string, parse func([
 		if err != nil {
 			return nil, fmt.Errorf("kvd: cache %s: %w", cache, err)
 		}
-		s.cache = &settingsCache{path, key}
+		s.cache = &settingsCache{path: path, key: key}
 		s.readCache()
 	}
-	if s.document != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cachePatience)
-		defer cancel()
-	}
-	cu, err := s.load(ctx)
+	cu, err := s.loadFirst(ctx)
 	switch {
 	case s.document == nil:
 		return nil, cmp.Or(err, s.invalid)
@@ -80,6 +78,9 @@ func NewSettings[T any](ctx context.Context, c *Client, key string, parse func([
 	}
 	s.open, s.cancel = context.WithCancel(c.open)
 	go s.follow(cu)
+	if s.cache != nil {
+		go s.cache.keepWriting(s.open)
+	}
 	return s, nil
 }
 
@@ -128,11 +129,34 @@ func (s *Settings[T]) readCache() {
 		logLater(slog.LevelWarn, "kvd: ignoring the cache", "file", s.cache.path, "reason", err.Error())
 		return
 	}
-	s.document = document
+	s.document, s.source = document, s.cache.readSource(document)
+}
+
+// checkCache drops the cached document if it is from another cluster. It runs after the first read,
+// which may have identified the cluster.
+func (s *Settings[T]) checkCache() {
+	if s.source != nil && !s.source.suits(s.client) {
+		logLater(slog.LevelWarn, "kvd: ignoring the cache", "file", s.cache.path, "reason", "it was written for another cluster")
+		s.document = nil
+	}
+	s.source = nil
+}
+
+// loadFirst waits only briefly if the cache can be used instead.
+func (s *Settings[T]) loadFirst(ctx context.Context) (*cursor, error) {
+	if s.document != nil {
+		brief, cancel := context.WithTimeout(ctx, cachePatience)
+		defer cancel()
+		if cu, err := s.load(brief); s.document != nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return cu, err
+		}
+	}
+	return s.load(ctx)
 }
 
 func (s *Settings[T]) load(ctx context.Context) (*cursor, error) {
 	values, header, err := s.client.readPages(ctx, []byte(s.key), nil)
+	s.checkCache()
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +204,9 @@ func (s *Settings[T]) apply(events []*mvccpb.Event) {
 		if err == nil {
 			changed = !bytes.Equal(event.Kv.Value, s.document)
 			current, s.document = value, event.Kv.Value
-			s.writeCache()
+			if s.cache != nil {
+				s.cache.write(s.document, s.client.cacheSource())
+			}
 			break
 		}
 	}
@@ -195,29 +221,30 @@ func (s *Settings[T]) apply(events []*mvccpb.Event) {
 	}
 }
 
-func (s *Settings[T]) writeCache() {
-	if s.cache == nil {
-		return
+// parse tries the unchanged bytes first, because a parser may rely on the byte order mark.
+func (s *Settings[T]) parse(document []byte) (value T, err error) {
+	unmarked, marked := bytes.CutPrefix(document, []byte(byteOrderMark))
+	switch {
+	case len(unmarked) == 0: // or else a deletion could apply all defaults
+		err = errors.New("the key is missing or empty; write it with kvctl put, or use kvctl reload for the files of a release")
+	case bytes.Equal(document, s.document):
+		return s.current, nil
+	default:
+		if value, err = s.callParser(document); err != nil && marked {
+			value, err = s.callParser(unmarked)
+		}
 	}
-	if err := s.cache.write(s.document); err != nil {
-		logLater(slog.LevelWarn, "kvd: cannot write the cache", "file", s.cache.path, "reason", err.Error())
+	if err != nil {
+		err = fmt.Errorf("%w: %s: %w", ErrInvalidSettings, s.key, err)
 	}
+	return value, err
 }
 
-func (s *Settings[T]) parse(document []byte) (value T, err error) {
+func (s *Settings[T]) callParser(document []byte) (value T, err error) {
 	defer func() {
 		if cause := recover(); cause != nil { // or else one bad value would crash every instance
 			err = fmt.Errorf("the parser panicked: %v", cause)
 		}
-		if err != nil {
-			err = fmt.Errorf("%w: %s: %w", ErrInvalidSettings, s.key, err)
-		}
 	}()
-	if len(document) == 0 { // or else a deletion could apply all defaults
-		return value, errors.New("the key is missing or empty; write it with kvctl put, or use kvctl reload for the files of a release")
-	}
-	if bytes.Equal(document, s.document) {
-		return s.current, nil
-	}
 	return s.parser(bytes.Clone(document))
 }
