@@ -4,7 +4,7 @@
   <groupId>kvd</groupId>
   <artifactId>kvd</artifactId>
   <version>0.9.0</version>
-  <description>Locks, fenced writes and failover for kvd, on jetcd</description>
+  <description>Locks, fenced writes, live settings and failover for kvd, on jetcd</description>
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -38,12 +38,41 @@
         <artifactId>maven-jar-plugin</artifactId>
         <version>3.4.2</version>
       </plugin>
+      <plugin>
+        <artifactId>maven-source-plugin</artifactId>
+        <version>3.3.1</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>jar-no-fork</goal>
+            </goals>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <version>3.11.2</version>
+        <configuration>
+          <doclint>none</doclint> <!-- the profile lint checks the comments -->
+          <quiet>true</quiet>
+        </configuration>
+        <executions>
+          <execution>
+            <goals>
+              <goal>jar</goal>
+            </goals>
+          </execution>
+        </executions>
+      </plugin>
     </plugins>
   </build>
   <profiles>
     <!-- mvn -Plint verify. It is optional, so that a newer JDK's warnings stop no installation. -->
     <profile>
       <id>lint</id>
+      <properties>
+        <maven.javadoc.skip>true</maven.javadoc.skip>
+      </properties>
       <!-- Without these, the compiler warns about annotations in the classes of gRPC and Vert.x. -->
       <dependencies>
         <dependency>
