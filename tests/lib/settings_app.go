@@ -2,19 +2,27 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"kvd.invalid/kvd.git/cli/go/kvd"
 )
 
 func parse(document []byte) (config struct{ Port int }, err error) {
+	document, marked := bytes.CutPrefix(document, []byte("\uFEFF"))
 	if len(document) > 0 {
 		err = json.Unmarshal(document, &config)
+	}
+	if marked && config.Port == 77 {
+		config.Port = 78
+	} else if marked && config.Port != 0 {
+		err = errors.New("a byte order mark")
 	}
 	if config.Port == -1 {
 		panic("crash")
@@ -42,21 +50,31 @@ func main() {
 	cancel()
 	if err != nil {
 		fmt.Println("refused", describe(err))
+		time.Sleep(time.Hour) // the package logs in the background
 		return
 	}
-	changed, notified := settings.Changed(), settings.Current().Port
-	for last := ""; ; {
+	var readers [2]atomic.Int64
+	for i := range readers {
+		go func() {
+			for {
+				changed := settings.Changed()
+				readers[i].Store(int64(settings.Current().Port))
+				<-changed
+			}
+		}()
+	}
+	for last := ""; ; time.Sleep(50 * time.Millisecond) {
+		notified := fmt.Sprint(readers[0].Load())
+		if other := fmt.Sprint(readers[1].Load()); other != notified {
+			notified += "/" + other
+		}
 		state := fmt.Sprintln(settings.Current().Port, notified, describe(settings.Err()))
 		if state != last {
 			last = state
 			fmt.Print(state)
 		}
-		select {
-		case <-changed:
-			if changed, notified = settings.Changed(), settings.Current().Port; notified == 999 {
-				settings.Close()
-			}
-		case <-time.After(50 * time.Millisecond):
+		if notified == "999" {
+			settings.Close()
 		}
 	}
 }

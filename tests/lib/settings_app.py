@@ -1,8 +1,10 @@
 """settings_app.py blocking|aio KEY CACHE prints its state whenever that changes: the current port,
-the last port of which it was notified, and the error. The port -1 crashes its parser, and
-at 999 it closes the settings."""
+the last port of which both of its readers were notified, and the error. The port -1 crashes its
+parser, and at 999 it closes the settings. The parser rejects a byte order mark, unless the port is
+77: it then returns 78."""
 
 import asyncio
+import codecs
 import json
 import sys
 import threading
@@ -12,7 +14,9 @@ import kvd
 
 
 def parse(document: bytes) -> int:
-    port = int(json.loads(document or '{"port": 0}')["port"])
+    port = int(json.loads(document.removeprefix(codecs.BOM_UTF8) or '{"port": 0}')["port"])
+    if document.startswith(codecs.BOM_UTF8):
+        return {0: 0, 77: 78}[port]
     return port if port != -1 else sys.exit("crash")
 
 
@@ -22,23 +26,25 @@ def describe(error: Exception | None) -> str:
 
 
 async def main(mode: str, key: str, cache: str) -> None:
-    async def collect() -> None:
+    async def collect(ports: list[int]) -> None:
         async for port in settings:
-            notified.append(port)
+            ports.append(port)
 
-    notified, last, tasks = [0], "", []
+    readers, last, tasks = ([0], [0]), "", []
     settings: Any
     if mode == "aio":
-        settings = await kvd.aio.Client.from_context().settings(key, parse, cache=cache)
-        tasks.append(asyncio.create_task(collect()))
+        settings = await kvd.aio.Client.from_context(timeout=120).settings(key, parse, cache=cache)
+        tasks.extend(asyncio.create_task(collect(ports)) for ports in readers)
     else:
-        settings = kvd.Client.from_context().settings(key, parse, cache=cache)
-        threading.Thread(target=lambda: notified.extend(settings), daemon=True).start()
+        settings = kvd.Client.from_context(timeout=120).settings(key, parse, cache=cache)
+        for ports in readers:
+            threading.Thread(target=ports.extend, args=[settings], daemon=True).start()
     while True:
-        state = f"{settings.current} {notified[-1]} {describe(settings.error)}"
+        notified = "/".join({str(ports[-1]) for ports in readers})
+        state = f"{settings.current} {notified} {describe(settings.error)}"
         if state != last:
             print(last := state, flush=True)
-        if notified[-1] == 999 and (closing := settings.close()):
+        if notified == "999" and (closing := settings.close()):
             await closing
         await asyncio.sleep(0.05)
 

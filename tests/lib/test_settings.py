@@ -1,84 +1,32 @@
 #!/usr/bin/env tests/tools/python
-"""Typed settings in Python, kvd.aio and Go, side by side, with a login that may read only their
-key. SEED chooses the random writes."""
+"""Typed settings in Python, kvd.aio, Go and Java, side by side, with a login that may read only
+their key. SEED chooses the random writes."""
 
 import asyncio
 import base64
 import contextlib
 import json
 import os
-import pathlib
 import random
-import re
-import shutil
 import signal
-import sys
 import unittest
 from typing import Iterator
 
 from tests.harness import kvctl, report
-from tests.harness.app_cluster import AppCluster, login_files
-from tests.harness.cluster import WRAPPER, Cluster, eventually
+from tests.harness.app_cluster import login_files
+from tests.harness.cluster import Cluster
 from tests.harness.local_console import LocalConsole
-from tests.harness.process import Running
-from tests.harness.relay import RelayedAppCluster
-from tests.lib import drivers
+from tests.lib.settings_case import KEY, SettingsCase
 import kvd
 
 STAGE = 2
 NEEDS = ["servers"]
 
-SECONDS = 60
-KEY = "/app/settings.json"
 LONG = bool(os.environ.get("LONG"))
+MARK = b"\xef\xbb\xbf"
 
 
-class Settings(unittest.TestCase):
-    commands: list[list[str]]
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        cls.commands = [[sys.executable, drivers.HERE + "/settings_app.py", mode]
-                        for mode in ("blocking", "aio")]
-        if shutil.which("go"):
-            cls.commands.append([drivers.build_go("settings_app")])
-
-    def start_cluster(self, size: int = 1) -> None:
-        kind = RelayedAppCluster if size > 1 else AppCluster
-        self.cluster = self.enterContext(kind("settings", size)).start_and_wait()
-        self.member = self.cluster.members[0]
-        self.cluster.kvctl("role", "revoke-permission", "app", "", "--prefix")
-        self.grant(KEY)
-        self.caches = [pathlib.Path(self.cluster.folder, f"cache{number}")
-                       for number in range(len(self.commands))]
-        self.apps: list[Running] = []
-
-    def grant(self, key: str) -> None:
-        self.cluster.kvctl("role", "grant-permission", "app", "read", key)
-
-    def put(self, port: object, **more: str) -> int:
-        document = json.dumps({"port": port, **more}).encode()
-        return int(self.member.client.put(KEY.encode(), document))
-
-    def restart(self, key: str = KEY, cached: bool = True) -> None:
-        """Each application gets the cache that another has written."""
-        for app in self.apps:
-            app.stop()
-        self.caches.append(self.caches.pop(0))
-        self.apps = [self.enterContext(Running(
-            [*WRAPPER, *command, key, str(cache) if cached else ""],
-            dict(self.cluster.app.environment, PYTHONPATH=drivers.PYTHON_PATH)))
-            for command, cache in zip(self.commands, self.caches)]
-
-    def expect(self, pattern: str, logged: str = "") -> None:
-        def shown() -> bool:
-            for app in self.apps:
-                assert re.match(pattern, "".join(app.lines[-1:])) and logged.encode() in app.err, (
-                    app.process.args, app.lines[-3:], app.errors[-3:])
-            return True
-
-        eventually(pattern, shown, SECONDS)
-
+class Settings(SettingsCase):
     @contextlib.contextmanager
     def disconnected(self) -> Iterator[None]:
         for app in self.apps:
@@ -114,6 +62,20 @@ class Settings(unittest.TestCase):
         self.expect("908 908 ok", logged=KEY)
         self.put(999)
         self.expect("999 999 failed .*closed")
+
+    def test_a_byte_order_mark_is_dropped_only_for_a_parser_that_rejects_it(self) -> None:
+        self.start_cluster()
+        self.member.client.put(KEY.encode(), MARK + b'{"port": 1}\r\n')
+        self.restart()
+        self.expect("1 1 ok")
+        for document, state in ((b'{"port": 77}', "78 78 ok"), (b"{", "78 78 invalid"),
+                                (b'{"port": 2}', "2 2 ok"), (b"", "2 2 invalid .*empty")):
+            self.member.client.put(KEY.encode(), MARK + document)
+            self.expect(state)
+        for cache in self.caches:
+            self.assertTrue(cache.read_bytes().endswith(b"\n" + MARK + b'{"port": 2}'))
+        self.restart()
+        self.expect("2 2 invalid")
 
     def test_the_cache_covers_a_bad_document_and_an_outage_but_no_denial(self) -> None:
         self.start_cluster()
