@@ -127,6 +127,7 @@ class Settings(SettingsCase):
         self.put(2)
         self.restart()
         self.expect("2 2 ok", logged="it has other content")
+        self.stop()  # or else a repeated write could replace the pipe
         for cache in self.caches:
             self.assertEqual(cache.read_bytes(), b"the user's own file")
             cache.unlink()
