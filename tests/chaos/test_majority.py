@@ -68,6 +68,7 @@ class Majority(holding.Jobs, unittest.TestCase):
     def assert_leader_is_replaced(self, majority):
         self.assert_majority_commits(majority)
         admin = self.cluster.members[0]
+        admin.timeout = ""  # status waits that long for the faulty member
         options = holding.connection_options(admin, [member.endpoint for member in majority])
         cause = r"m\d gave up the leader %s\b.* after waiting .* for a commit" % self.leader.name
 
