@@ -22,6 +22,7 @@ struct reconfigure {
     uint64_t previous_index; /* the previous sample */
     uint64_t near;           /* a nearly caught-up learner, and since when */
     uint64_t near_ms;
+    unsigned tried; /* successors of this removed leader, by place in the configuration */
     unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
