@@ -145,6 +145,11 @@ int wire_get_retry_ms(const struct wire_call *call)
     return call->reply.retry_ms;
 }
 
+bool wire_is_receiving(const struct wire_call *call)
+{
+    return buf_len(&call->in) > 0;
+}
+
 static void tell_outcome(struct wire_call *call)
 {
     struct wire *wire = call->wire;
