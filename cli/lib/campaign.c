@@ -228,8 +228,10 @@ int campaign_run(struct claim *claim, struct kvd_bytes value, int64_t wait_ms,
                          .key = key_of(claim, &names),
                          .arena = {.max = LIMIT_CLIENT_ARENA}};
     bool leads = false;
-    int rc = enter(&c, value, err);
+    int rc = claim_settle(claim, wait_ms < 0 ? -1 : wait_ms + GRACE_MS, err);
 
+    rc = rc == KVD_TIMEOUT ? fail_late(err) : rc;
+    rc = rc == 0 ? enter(&c, value, err) : rc;
     while (rc == 0 && !leads) {
         arena_reset(&c.arena);
         rc = read_leader(&c, &leads, err);

@@ -10,8 +10,10 @@
 #include "base/minmax.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
+#include "cli/lib/withdrawal.h"
 
-#define UNDO_MS    500 /* after a cancellation */
+#define UNDO_MS    500 /* for which a canceled caller waits for the withdrawal */
+#define SETTLE_MS  20
 #define REDIAL_MS  250
 #define MONITOR_MS 100 /* delay of the monitor when no callback waits for a loss */
 
@@ -94,7 +96,10 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
     struct kvd_lease_options lease = {.ttl_s = options->ttl_s};
     int rc = 0;
 
-    *claim = (struct claim){.lease = options->lease, .election = options->election};
+    *claim = (struct claim){.lease = options->lease,
+                            .election = options->election,
+                            .hold = options->hold,
+                            .reusable = options->reusable || options->election};
     claim->user.lost = on_lease_lost;
     kvd_warning_init(&claim->warning, client, options->lost, options->lost_owner,
                      options->free);
@@ -121,6 +126,46 @@ static int explain_loss(const struct claim *claim, struct kvd_error *err)
 {
     return kvd_fail(err, claim->why.code == ERR_CANCELED ? KVD_CANCELED : KVD_LOST, "%s",
                     claim->why.text);
+}
+
+static struct queue_entry entry_of(const struct claim *claim)
+{
+    return (struct queue_entry){claim->name, kvd_lease_id(claim->lease), claim->hold};
+}
+
+int claim_settle(struct claim *claim, int64_t timeout_ms, struct kvd_error *err)
+{
+    const struct kvd_client *client = claim->part.client;
+    int64_t usual_ms = client_options_of(client->inner)->command_timeout_ms;
+    int64_t until_ms =
+        timeout_ms < 0 ? INT64_MAX : clock_after(timeout_ms > 0 ? timeout_ms : usual_ms);
+
+    while (!withdrawals_settle(client->root->withdrawals, entry_of(claim))) {
+        if (atomic_load(&claim->lost)) {
+            return explain_loss(claim, err);
+        }
+        if (clock_ms() >= until_ms) {
+            return kvd_fail(err, KVD_TIMEOUT,
+                            "no member has removed the previous wait of this lease yet");
+        }
+        claim_sleep(claim, clock_ms() + SETTLE_MS);
+    }
+    claim->may_be_queued = claim->reusable;
+    return 0;
+}
+
+/* A member undoes an Acquire that is canceled on its connection, but not a Txn. */
+static void note_attempts(struct claim *claim, const struct client_request *request,
+                          int rc)
+{
+    bool unanswered = rc != 0 && request->tries > 0 && request->grpc_code == 0;
+
+    claim->may_be_queued |= request->tries > 0;
+    if (request->method == &client_lock_acquire) {
+        claim->in_doubt |= request->interrupted;
+    } else if (request->method->takes_id) {
+        claim->in_doubt |= unanswered;
+    }
 }
 
 /* A timeout can be that of one attempt or of a login, before the caller's. */
@@ -156,9 +201,12 @@ int claim_ask(struct claim *claim, const struct client_method *method,
     int rc;
 
     /* While its lease lives, a waiter keeps its place through an outage. */
-    while (is_outage(rc = kvd_request(claim->part.client, &request, arena, reply, err),
-                     &request) &&
-           clock_ms() + REDIAL_MS < until_ms) {
+    for (;;) {
+        rc = kvd_request(claim->part.client, &request, arena, reply, err);
+        note_attempts(claim, &request, rc);
+        if (!is_outage(rc, &request) || clock_ms() + REDIAL_MS >= until_ms) {
+            break;
+        }
         claim_sleep(claim, clock_ms() + REDIAL_MS);
         request.timeout_ms = timeout_ms < 0 ? -1 : i64_max(until_ms - clock_ms(), 1);
     }
@@ -254,11 +302,6 @@ int64_t claim_left_ms(struct claim *claim)
     return atomic_load(&claim->lost) ? 0 : kvd_lease_left_ms(claim->lease);
 }
 
-int64_t claim_undo_ms(const struct claim *claim)
-{
-    return atomic_load(&claim->lost) && claim->why.code == ERR_CANCELED ? UNDO_MS : 0;
-}
-
 bool claim_disarm(struct claim *claim)
 {
     kvd_part_closing(&claim->part);
@@ -267,16 +310,39 @@ bool claim_disarm(struct claim *claim)
     return kvd_warning_remove(&claim->warning);
 }
 
-int claim_close(struct claim *claim, struct kvd_error *err)
+static void free_resources(struct claim *claim)
 {
-    int rc = 0;
-
-    if (claim->own_lease) {
-        rc = kvd_lease_end(claim->lease, claim_undo_ms(claim), err);
-    }
     kvd_lease_let_go(claim->lease);
     pthread_cond_destroy(&claim->changed);
     pthread_mutex_destroy(&claim->mutex);
     arena_close(&claim->arena);
+}
+
+void claim_withdraw(struct claim *claim)
+{
+    const struct kvd_client *client = claim->part.client;
+    bool canceled = atomic_load(&claim->lost) && claim->why.code == ERR_CANCELED;
+    struct withdrawal_options options = {
+        .entry = entry_of(claim),
+        .revokes = claim->own_lease,
+        .reusable = claim->reusable,
+        .in_doubt = claim->in_doubt,
+        .wait_ms =
+            canceled ? UNDO_MS : client_options_of(client->inner)->command_timeout_ms};
+
+    if (claim->own_lease) {
+        kvd_lease_leave(claim->lease);
+    }
+    if (claim->own_lease || claim->may_be_queued) {
+        withdrawals_add(client->root->withdrawals, &options);
+    }
+    free_resources(claim);
+}
+
+int claim_close(struct claim *claim, struct kvd_error *err)
+{
+    int rc = claim->own_lease ? kvd_lease_end(claim->lease, 0, err) : 0;
+
+    free_resources(claim);
     return rc;
 }

@@ -24,6 +24,10 @@ struct claim {
     int64_t token;    /* create revision of the key */
     int64_t revision; /* at which it was granted */
     bool election;
+    const char *hold;      /* of a lock; borrowed */
+    bool reusable;         /* a later wait may have the same place in the queue */
+    bool may_be_queued;    /* so a failed wait must withdraw */
+    bool in_doubt;         /* a member may still apply a request that queues it */
     atomic_bool lost;      /* or canceled, before it was armed */
     bool armed;            /* the I/O thread's */
     struct err why;        /* of the loss; the I/O thread's until lost is set */
@@ -36,6 +40,8 @@ struct claim_options {
     struct kvd_lease *lease; /* NULL: the claim gets its own */
     int64_t ttl_s;
     bool election;
+    const char *hold; /* of a lock; it must outlive the claim */
+    bool reusable;    /* the program has named the hold */
     kvd_lost_cb lost;
     void *lost_owner;
     void (*free)(struct kvd_warning *warning); /* as kvd_warning_init */
@@ -44,6 +50,10 @@ struct claim_options {
 /* Grants a lease unless one is given. Between kvd_enter and kvd_leave. */
 int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes name,
                const struct claim_options *options, struct kvd_error *err);
+
+/* Call before the first request. Waits until no earlier withdrawal can remove the claim's
+ * place in the queue. timeout_ms and the errors are those of claim_ask. */
+int claim_settle(struct claim *claim, int64_t timeout_ms, struct kvd_error *err);
 
 /* Calls and waits up to timeout_ms; 0: the client's, -1: as long as it takes. KVD_LOST:
  * the lease was lost meanwhile; KVD_CANCELED. KVD_TIMEOUT: whether it was granted is not
@@ -65,13 +75,13 @@ int64_t claim_left_ms(struct claim *claim);
 /* A leader has written this value at this revision; it survives a restore. */
 void claim_keep_value(struct claim *claim, struct kvd_bytes value, int64_t revision);
 
-/* How long its owner may take to undo what the server may still do: the client's timeout
- * (0), or little when somebody waits for the cancellation. The lease does the rest. */
-int64_t claim_undo_ms(const struct claim *claim);
-
 /* From here on no loss is told. False: inside the callback; options->free will be called,
  * otherwise the caller frees. */
 bool claim_disarm(struct claim *claim);
+
+/* Like claim_close, for a claim that was not armed. It leaves the queue, in the
+ * background if no member answers soon. */
+void claim_withdraw(struct claim *claim);
 
 /* Ends its own lease, and frees what the claim holds. The owner calls kvd_part_closed
  * when its memory is gone. */

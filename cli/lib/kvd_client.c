@@ -12,6 +12,7 @@
 #include "cli/lib/password_file.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
+#include "cli/lib/withdrawal.h"
 
 #define TIMEOUT_MS      5000
 #define DIAL_TIMEOUT_MS 2000
@@ -185,6 +186,7 @@ int kvd_open(const struct kvd_options *options, struct kvd_client **out,
         return kvd_fail_from(err, &why, NULL);
     }
     root->keeper = keeper_new(root->inner);
+    root->withdrawals = withdrawals_new(root->inner);
     root->news = dispatch_new();
     root->warnings = dispatch_new();
     root->upkeep = dispatch_new();

@@ -1,8 +1,6 @@
 /* Elections by etcd's service. The lease names the candidate's key, so that campaigning
  * can be repeated over other endpoints without harm. */
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "api/decode.h"
 #include "api/status.h"
@@ -11,8 +9,6 @@
 #include "cli/lib/campaign.h"
 #include "cli/lib/refusal.h"
 #include "v3election.pb-c.h"
-
-#define LEASE_SUFFIX_MAX 18 /* "/", 16 digits, and the end of the string */
 
 struct kvd_candidate {
     struct claim claim;
@@ -72,38 +68,11 @@ static void leader_key(const struct kvd_candidate *candidate,
     out->lease = kvd_lease_id(candidate->claim.lease);
 }
 
-/* Leaves the line where it may still stand: its key is known by the lease. */
-static void withdraw(struct kvd_candidate *candidate)
-{
-    struct kvd_bytes name = candidate->claim.name;
-    char *key = mem_alloc(name.len + LEASE_SUFFIX_MAX);
-    Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-    const Etcdserverpb__DeleteRangeResponse *res;
-    struct kvd_call call = {.method = &client_delete_range,
-                            .message = &request.base,
-                            .timeout_ms = claim_undo_ms(&candidate->claim),
-                            .canceled = &kvd_never};
-    struct arena arena = {.max = LIMIT_CALL_ARENA};
-
-    if (name.len > 0) {
-        memcpy(key, name.ptr, name.len);
-    }
-    snprintf(key + name.len, LEASE_SUFFIX_MAX, "/%llx",
-             (unsigned long long)kvd_lease_id(candidate->claim.lease));
-    request.key = kvd_binary(kvd_bytes_of(key, name.len + strlen(key + name.len)));
-    kvd_ask(candidate->claim.part.client, &call, &arena, &res, NULL);
-    arena_close(&arena);
-    free(key);
-}
-
 static void give_up(struct kvd_candidate *candidate)
 {
     bool outside = claim_disarm(&candidate->claim);
 
-    if (!candidate->claim.own_lease) {
-        withdraw(candidate);
-    }
-    claim_close(&candidate->claim, NULL);
+    claim_withdraw(&candidate->claim);
     CHECK(outside); /* no loss was told, as there was nothing to lose */
     free_candidate(candidate);
 }

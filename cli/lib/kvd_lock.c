@@ -146,19 +146,12 @@ static int release_hold(struct kvd_lock *lock, struct kvd_error *err)
                : rc;
 }
 
-/* Frees a lock that was not acquired. What the server may still do about it is undone; if
- * that fails, it ends with the lease. */
+/* Frees a lock that was not acquired. */
 static void give_up(struct kvd_lock *lock)
 {
     bool outside = claim_disarm(&lock->claim);
 
-    if (!lock->claim.own_lease) {
-        bool released;
-
-        send_release(lock, &client_lock_release, claim_undo_ms(&lock->claim), &released,
-                     NULL);
-    }
-    claim_close(&lock->claim, NULL);
+    claim_withdraw(&lock->claim);
     CHECK(outside); /* no loss was told, as there was nothing to lose */
     free_lock(lock);
 }
@@ -189,6 +182,7 @@ static int acquire(struct kvd_lock *lock, const struct kvd_lock_options *options
     struct arena arena = {.max = LIMIT_CALL_ARENA};
     const Kvd__V1__AcquireResponse *res;
     struct kvd_identity identity;
+    int64_t timeout_ms;
     int rc;
 
     kvd_identify(&identity);
@@ -206,9 +200,13 @@ static int acquire(struct kvd_lock *lock, const struct kvd_lock_options *options
     } else {
         request.wait_ms = options->wait_ms == KVD_TRY ? 0 : options->wait_ms;
     }
-    rc = claim_ask(&lock->claim, &client_lock_acquire, &request.base,
-                   request.wait_ms > 0 ? request.wait_ms + GRACE_MS : request.wait_ms,
-                   &arena, &res, err);
+    timeout_ms = request.wait_ms > 0 ? request.wait_ms + GRACE_MS : request.wait_ms;
+    rc = claim_settle(&lock->claim, timeout_ms, err);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = claim_ask(&lock->claim, &client_lock_acquire, &request.base, timeout_ms, &arena,
+                   &res, err);
     if (rc != 0 && (refusal_in_public(err) == REFUSAL_LOCK_LEFT ||
                     refusal_in_public(err) == REFUSAL_LEASE_NOT_FOUND)) {
         rc = err->code = KVD_LOST;
@@ -244,6 +242,8 @@ static int open_lock(struct kvd_client *client, struct kvd_bytes name,
     } else {
         random_hold(lock->hold);
     }
+    claim.hold = lock->hold;
+    claim.reusable = options->hold != NULL;
     claim.lease = options->lease;
     claim.ttl_s = options->ttl_s;
     claim.lost = options->lost;

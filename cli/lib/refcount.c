@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/thread.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/withdrawal.h"
 
 /* The client whose callback this thread is running. */
 static _Thread_local const struct kvd_client *calling_back;
@@ -58,6 +59,7 @@ static void free_root(struct kvd_root *root)
     dispatch_free(root->news);
     dispatch_free(root->warnings);
     dispatch_free(root->upkeep);
+    withdrawals_free(root->withdrawals);
     keeper_free(root->keeper);
     client_close(root->inner);
     pthread_cond_destroy(&root->changed);

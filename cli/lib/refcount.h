@@ -19,6 +19,7 @@
 #include "cli/lib/kvd.h"
 
 struct kvd_part;
+struct withdrawals;
 
 /* Both run with the mutex held. They may use the I/O thread but must not wait for
  * callbacks. */
@@ -39,6 +40,7 @@ struct kvd_part {
 struct kvd_root {
     struct client *inner;
     struct keeper *keeper;
+    struct withdrawals *withdrawals;
     struct dispatch *news;     /* callbacks of watches, observers, caches */
     struct dispatch *warnings; /* callbacks that report a loss */
     struct dispatch *upkeep;   /* caches without a callback; runs no program code */

@@ -34,7 +34,6 @@ def partition(one: world.Place, others: list[world.Place]) -> Any:
 class Faults(Contest, holding.LiveHolders):
     kind = holding.PlacedCluster
     clients = world.Place("app", "10.99.0.100")
-    canceled_ttl = LONG_TTL  # a canceled wait must leave the queue without an expiry
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -166,7 +165,7 @@ class Faults(Contest, holding.LiveHolders):
         member = self.cluster.followers()[0]
         with self.only(member):
             waiter = self.driver_on(member)
-            self.enqueue(waiter, self.canceled_ttl, timeout=2)
+            self.enqueue(waiter, LONG_TTL, timeout=2)
         with partition(self.clients, [member.place]):
             with self.fails("timeout"):
                 waiter.receive()

@@ -11,8 +11,6 @@ NEEDS = ["servers"]
 
 class CFaults(conformance_faults.Faults, unittest.TestCase):
     command = drivers.C
-    # libkvd's cancellation does not wait for a failover, and leaves the rest to the lease.
-    canceled_ttl = conformance_faults.TTL
 
 
 if __name__ == "__main__":
