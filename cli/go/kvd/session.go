@@ -121,10 +121,10 @@ func (s *Session) revoke(a *attempt) (existed bool, err error) {
 
 // abandon revokes the lease, which undoes whatever an interrupted call left behind. It continues in
 // the background if no member answers soon: until the lease ends, a waiter that gave up would block
-// the queue.
+// the queue, and a lease does not expire while the cluster has no quorum.
 func (s *Session) abandon() {
 	s.cancel(nil)
-	ctx, done := s.client.cleanup(s.calls, s.ttl)
+	ctx, done := s.client.cleanup(s.calls, anyPatience)
 	go func() {
 		defer done()
 		defer s.endCalls()

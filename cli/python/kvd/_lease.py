@@ -232,12 +232,12 @@ class Lease(Losable):
         return None if self._revocation and self._revocation.done() else \
             (_LEASE + "LeaseRevoke", encode((1, self.id)))
 
-    def _revoke(self) -> "asyncio.Task[Optional[Error]]":
+    def _revoke(self, persists: bool = False) -> "asyncio.Task[Optional[Error]]":
         async def revoke() -> Optional[Error]:
             try:
                 await self._cluster.retry(
                     lambda attempt: attempt.call(_LEASE + "LeaseRevoke", encode((1, self.id))),
-                    now() + self.ttl, Lane.UPKEEP, CLEANUP_SECONDS)
+                    math.inf if persists else now() + self.ttl, Lane.UPKEEP, CLEANUP_SECONDS)
             except Error as error:
                 if not (isinstance(error, Rejected) and error.code == Code.NOT_FOUND):
                     return error

@@ -222,7 +222,8 @@ class Hold(Keys, Losable):
         return self._removal() if self._in_session else self._lease._last_call()
 
     async def _clean_up(self, removed: bool) -> None:
-        await first([self._lease._revoke()], math.inf)
+        """A waiter's lease does not expire while the cluster has no quorum."""
+        await first([self._lease._revoke(persists=not self._acquired)], math.inf)
 
     async def _upkeep(self, operation: Callable[[Attempt], Awaitable[T]], deadline: float) -> T:
         """Retries a call often enough to reach several members within the TTL."""

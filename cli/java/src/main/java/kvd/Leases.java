@@ -1,6 +1,5 @@
 package kvd;
 
-import com.google.protobuf.ByteString;
 import io.etcd.jetcd.api.LeaseGrantRequest;
 import io.etcd.jetcd.api.LeaseGrantResponse;
 import io.etcd.jetcd.api.LeaseKeepAliveRequest;
@@ -23,6 +22,7 @@ final class Leases {
     private static final int ATTEMPTS_PER_TTL = 8;
     private static final long RETRY_MS = 200;
     private static final long CALL_TIMEOUT_MS = 30_000;
+    private static final long UNTIL_CLOSED_MS = Integer.MAX_VALUE;
     private static final long VERIFY_MS = 1000;
     // With MAX_CALLS and a probe, these fit into the 64 streams that a member adds to its limit.
     private static final int MAX_VERIFYING = 16;
@@ -66,8 +66,9 @@ final class Leases {
         var request = Message.EMPTY.with(Field.RELEASE_REQUEST_NAME, hold.name())
                 .with(Field.RELEASE_REQUEST_LEASE, hold.lease())
                 .with(Field.RELEASE_REQUEST_HOLD, Hold.ID);
+        var call = Calls.Request.write("kvd.v1.Lock/Release", request.bytes());
         try {
-            return Message.of(remove(hold, "kvd.v1.Lock/Release", request.bytes()).join())
+            return Message.of(calls.start(call, releaseDeadline(hold), threads.workers()).join())
                     .flag(Field.RELEASE_RESPONSE_RELEASED) || Threads.now() >= hold.expiry();
         } catch (CompletionException e) {
             threads.warn("the lock " + hold.name() + " may stay until its lease expires: "
@@ -76,17 +77,21 @@ final class Leases {
         }
     }
 
-    /** Without its lease, no Acquire that is still on its way can take the lock. */
+    /**
+     * Without its lease, no Acquire that is still on its way can take the lock. A waiter tries for
+     * as long as it takes, because a lease does not expire while the cluster has no quorum.
+     */
     Future<?> revoke(Hold hold) {
-        var revocation = remove(hold, "etcdserverpb.Lease/LeaseRevoke",
+        var request = Calls.Request.read("etcdserverpb.Lease/LeaseRevoke",
                 LeaseRevokeRequest.newBuilder().setID(hold.lease()).build().toByteString());
+        long deadline = hold.token() == 0 ? Threads.now() + UNTIL_CLOSED_MS : releaseDeadline(hold);
+        var revocation = calls.start(request, deadline, threads.workers());
         revocations.add(revocation);
         return revocation.whenComplete((reply, error) -> revocations.remove(revocation));
     }
 
-    private CompletableFuture<ByteString> remove(Hold hold, String method, ByteString body) {
-        long deadline = Math.min(calls.deadline(), Threads.now() + hold.ttlMs());
-        return calls.start(Calls.Request.write(method, body), deadline, threads.workers());
+    private long releaseDeadline(Hold hold) {
+        return Math.min(calls.deadline(), Threads.now() + hold.ttlMs());
     }
 
     void tick() {
