@@ -87,6 +87,9 @@ static enum verdict judge_error(const struct attempt *attempt,
     if (refusal == REFUSAL_AUTH_OLD_REVISION) {
         return VERDICT_AGAIN; /* a certificate's permissions are looked up again */
     }
+    if (refusal == REFUSAL_INVALID_REQUEST || refusal == REFUSAL_MESSAGE_TOO_LARGE) {
+        return VERDICT_REFUSED; /* their codes do not show that the request is at fault */
+    }
     if (attempt->kind == ATTEMPT_STREAM) {
         return concerns_the_request(code) ? VERDICT_REFUSED : VERDICT_NEXT;
     }

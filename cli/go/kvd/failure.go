@@ -65,6 +65,9 @@ var kinds = map[string]kind{
 	"kvd: the reply is larger":                                 kindApplied, // from earlier kvd versions
 }
 
+// serverPrefixes tell a server's errors from gRPC's own, which can have the same codes.
+var serverPrefixes = []string{"etcdserver:", "kvd:", "auth:", "grpc:", "election:", "mutex:", `"leader" field`}
+
 const overLimit = "grpc: received message larger"
 
 // failure is an error that the package detects itself.
@@ -91,8 +94,7 @@ func statusOf(err error) *status.Status {
 
 func fromServer(err error) bool {
 	message := statusOf(err).Message()
-	return slices.ContainsFunc([]string{"etcdserver:", "kvd:", "auth:", "grpc:"},
-		func(prefix string) bool { return strings.HasPrefix(message, prefix) })
+	return slices.ContainsFunc(serverPrefixes, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
 }
 
 func classify(err error) kind {

@@ -59,7 +59,7 @@ _KINDS = {
     "kvd: the reply is larger": Kind.APPLIED,  # what earlier kvd versions send for a write
 }
 _OLD_TOKEN = "etcdserver: revision of auth store is old"
-_FROM_SERVER = ("etcdserver:", "kvd:", "auth:", "grpc:")
+_FROM_SERVER = ("etcdserver:", "kvd:", "auth:", "grpc:", "election:", "mutex:", '"leader" field')
 _NOT_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
 
 

@@ -46,7 +46,6 @@ static const struct row {
     {API_YIELDED, VERDICT_NEXT, VERDICT_UNKNOWN, VERDICT_NEXT}, /* only of Enroll */
     {API_CANCELED, VERDICT_NEXT, VERDICT_UNKNOWN, VERDICT_NEXT},
     {API_DEADLINE_EXCEEDED, VERDICT_LATE, VERDICT_UNKNOWN, VERDICT_LATE},
-    {API_INVALID_REQUEST, VERDICT_REFUSED, VERDICT_UNKNOWN, VERDICT_REFUSED},
     {API_RESPONSE_DROPPED, VERDICT_REFUSED, VERDICT_UNKNOWN, VERDICT_REFUSED},
     {API_AUTH_GUESSES, VERDICT_LATER, VERDICT_LATER, VERDICT_LATER},
     {API_AUTH_OLD_REVISION, VERDICT_AGAIN, VERDICT_AGAIN, VERDICT_LOGIN},
@@ -95,6 +94,8 @@ Test(failover, every_status_has_its_verdict_with_its_own_code_and_with_unknown)
 
 Test(failover, a_stream_ends_only_for_its_own_fault)
 {
+    cr_assert_eq(judge(ATTEMPT_STREAM, true, end_of(API_INVALID_REQUEST)),
+                 VERDICT_REFUSED);
     cr_assert_eq(judge(ATTEMPT_STREAM, true, end_of(API_FENCED)), VERDICT_REFUSED);
     cr_assert_eq(judge(ATTEMPT_STREAM, true, end_of(API_PERMISSION_DENIED)),
                  VERDICT_REFUSED);
