@@ -320,6 +320,7 @@ static void admit(struct link_pool *pool, struct pooled *up)
                    ? ROLE_RESERVED
                    : ROLE_SHARED;
     up->ready_ms = clock_ms();
+    up->history = pool->lineage.history;
     up->query.state = QUERY_NONE;
     for (struct list *at = pool->links.prev; at != &pool->links; at = at->prev) {
         struct pooled *other = pooled_of(at);
@@ -383,6 +384,9 @@ static void check_cluster(struct link_pool *pool, struct pooled *one)
         return;
     }
     if (query->state == QUERY_FAILED) {
+        if (query->needs_login) {
+            login_forget(&pool->token);
+        }
         pool->member_answered |= query->passing;
         reject(pool, one,
                (struct io_failure){.err = query->err,

@@ -325,7 +325,7 @@ static void tend_queries(struct link_pool *pool, struct pooled *one)
     } else if (query->state == QUERY_DONE && !link_pool_accept_cluster(pool, one, &why)) {
         io_trace(pool->io, "%s: %s", link_endpoint(one->link)->text, why.err.text);
         leave(pool, one, true);
-        one->superseded = true;
+        one->superseded = one->foreign = true;
         return;
     }
     query->state = QUERY_NONE;
@@ -347,6 +347,7 @@ void link_pool_tend_login(struct link_pool *pool, struct pooled *one, int64_t no
     if (io_has_login(pool->io) &&
         (one->login.state == LOGIN_NONE ||
          (one->login.state == LOGIN_WAITING && now_ms >= one->login.due_ms))) {
+        one->login.last = &pool->token;
         login_start(&one->login, one->link, &pool->options->credentials, LOGIN_MS);
     }
 }
@@ -381,7 +382,7 @@ static void observe(struct link_pool *pool, struct pooled *one)
         if (is_in_use(one)) {
             leave(pool, one, true);
         }
-        one->superseded = true;
+        one->superseded = one->foreign = true;
     }
     link_forget_position(one->link);
 }
@@ -393,6 +394,15 @@ static void observe_all(struct link_pool *pool)
             observe(pool, pooled_of(at));
         }
     }
+}
+
+/* A message that is still arriving would only start over on the new link. */
+static bool has_done_its_part(const struct link_pool *pool, const struct pooled *one,
+                              int64_t now_ms)
+{
+    return one->superseded && link_only_waits(one->link) &&
+           (one->foreign || one->history != pool->lineage.history ||
+            !link_is_receiving(one->link, now_ms));
 }
 
 static void tend_links(struct link_pool *pool, int64_t now_ms)
@@ -413,7 +423,7 @@ static void tend_links(struct link_pool *pool, int64_t now_ms)
 
         if (one->role == ROLE_RETIRED &&
             (link_n_streams(one->link) == 0 || n_retired > POOL_RETIRED_MAX ||
-             (one->superseded && link_only_waits(one->link)))) {
+             has_done_its_part(pool, one, now_ms))) {
             n_retired--;
             link_pool_drop(one);
         }
@@ -521,6 +531,7 @@ struct link_pool *link_pool_new(struct io *io, const struct io_options *options)
 
 void link_pool_reconfigure(struct link_pool *pool, const struct endpoint *given, size_t n)
 {
+    login_forget(&pool->token); /* the user may be another */
     LIST_FOREACH_SAFE (at, &pool->links) {
         if (pooled_of(at)->role ==
             ROLE_PARKED) { /* it may use the previous certificate */
@@ -547,6 +558,7 @@ void link_pool_stop(struct link_pool *pool)
 void link_pool_free(struct link_pool *pool)
 {
     CHECK(list_empty(&pool->wants));
+    login_forget(&pool->token);
     servers_close(&pool->servers);
     free(pool);
 }

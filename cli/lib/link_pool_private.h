@@ -27,11 +27,13 @@ struct pooled {
     int64_t dialed_ms;
     int64_t tried_ms; /* when the current round turned to it */
     int64_t ready_ms;
-    bool local_only; /* the member had no quorum when it was checked */
-    bool superseded; /* another member serves the client now */
-    bool identified; /* it was asked for the timelines */
-    bool discovers;  /* the member list follows the running query */
-    bool may_log_in; /* once for each refresh, if its token is rejected */
+    uint64_t history; /* of the lineage, when it was admitted */
+    bool foreign;     /* it has turned out to lead to another cluster */
+    bool local_only;  /* the member had no quorum when it was checked */
+    bool superseded;  /* another member serves the client now */
+    bool identified;  /* it was asked for the timelines */
+    bool discovers;   /* the member list follows the running query */
+    bool may_log_in;  /* once for each refresh, if its token is rejected */
 };
 
 struct link_pool {
@@ -41,6 +43,7 @@ struct link_pool {
     struct list links; /* oldest first */
     struct servers servers;
     struct io_task refresh;
+    struct last_token token;
     struct io_want successor; /* finds a member for the streams on retired links */
 
     struct lineage lineage;

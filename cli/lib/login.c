@@ -16,6 +16,24 @@
 #define PATH    "/etcdserverpb.Auth/Authenticate"
 #define LOOK_MS 1000 /* from one look at a file to the next */
 
+void login_forget(struct last_token *last)
+{
+    if (last != NULL) {
+        free(last->text);
+        last->text = NULL;
+    }
+}
+
+static void keep_token(struct login *login, const char *token)
+{
+    login->state = LOGIN_DONE;
+    link_set_token(login->link, token);
+    if (login->last != NULL) {
+        login_forget(login->last);
+        login->last->text = mem_strdup(token);
+    }
+}
+
 static void take_token(struct login *login)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
@@ -24,10 +42,10 @@ static void take_token(struct login *login)
             &etcdserverpb__authenticate_response__descriptor, buf_slice(&login->reply),
             &arena, &login->err);
 
-    login->state = res != NULL ? LOGIN_DONE : LOGIN_FAILED;
     if (res != NULL) {
-        link_set_token(login->link, res->token);
+        keep_token(login, res->token);
     } else {
+        login->state = LOGIN_FAILED;
         err_prefix(&login->err, ERR_CORRUPT, "Authenticate: cannot decode the reply");
     }
     arena_close(&arena);
@@ -73,6 +91,10 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
         take_token(login);
     } else if (refusal_of(end->text) == REFUSAL_AUTH_NOT_ENABLED) {
         login->state = LOGIN_DONE; /* nobody asks for a token */
+    } else if (refusal_of(end->text) == REFUSAL_TOO_MANY_REQUESTS &&
+               login->last != NULL && login->last->text != NULL) {
+        login->state = LOGIN_DONE;
+        link_set_token(login->link, login->last->text);
     } else {
         note_refusal(login, end);
     }
@@ -195,6 +217,9 @@ void login_start(struct login *login, struct link *link,
     }
     if (login->state == LOGIN_NONE) {
         login->deadline_ms = now_ms + timeout_ms;
+    }
+    if (login->state == LOGIN_NONE && login->link != NULL) {
+        login_forget(login->last); /* this link's token was rejected */
     }
     login->link = link;
     link_set_token(link, NULL); /* etcd would reject the login for an expired one */

@@ -24,8 +24,17 @@ enum login_state {
     LOGIN_FAILED,
 };
 
+/* The token of a client's last login. A rate limit rejects logins long before renewals,
+ * so a new link shows this token if its own login is rejected for that reason. */
+struct last_token {
+    char *text; /* or NULL */
+};
+
+void login_forget(struct last_token *last);
+
 /* Zeroed at first. On the I/O thread. */
 struct login {
+    struct last_token *last; /* in: shared by the links of a client; may be NULL */
     enum login_state state;
     struct err err; /* why it failed */
     bool wrong;     /* what is shown is, and will be at the other endpoints, too */

@@ -2,6 +2,8 @@
 #include "cli/lib/socket.h"
 
 #include <errno.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -50,6 +52,16 @@ void socket_hang_up(int *fd)
         shutdown(*fd, SHUT_RDWR);
     }
     socket_close(fd);
+}
+
+uint64_t socket_acknowledged(int fd, bool *has_backlog)
+{
+    struct tcp_info tcp = {0};
+    socklen_t len = sizeof(tcp);
+
+    (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &tcp, &len);
+    *has_backlog = tcp.tcpi_unacked > 1 || tcp.tcpi_notsent_bytes > 0;
+    return tcp.tcpi_bytes_acked;
 }
 
 void socket_close(int *fd)

@@ -20,6 +20,11 @@ int64_t clock_after(int64_t wait_ms); /* the moment when so much time has passed
  * reading also *ended when the other side closed in order. */
 ssize_t socket_read(int fd, void *bytes, size_t len, bool *ended, struct err *err);
 ssize_t socket_write(int fd, const void *bytes, size_t len, struct err *err);
+
+/* The bytes that the other host has acknowledged, and whether further ones wait for that.
+ * 0 and false without TCP. */
+uint64_t socket_acknowledged(int fd, bool *has_backlog);
+
 void socket_close(int *fd); /* sets *fd to -1 */
 
 /* Ends a connection also where a child of this process has its descriptor, too. */
