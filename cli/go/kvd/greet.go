@@ -21,6 +21,7 @@ const (
 	greetingAge   = 5 * time.Second // for which a greeting, and its request ID, are used
 	probePause    = 2 * time.Second
 	memberList    = "/etcdserverpb.Cluster/MemberList"
+	newRequestID  = "/kvd.v1.History/NewRequestID"
 	listTimelines = "/kvd.v1.History/ListTimelines"
 	unrelated     = "the endpoint belongs to another cluster than the one that this client has used"
 	replaced      = "a recovery has replaced the endpoint's cluster; to return to it deliberately, " +
@@ -58,7 +59,7 @@ func (a *attempt) greet(since time.Time) (string, error) {
 	var listed pb.MemberListResponse
 	var history timelinesResponse
 	var reached peer.Peer
-	err := a.link.invoke(ctx, "/kvd.v1.History/NewRequestID", &emptypb.Empty{}, &id)
+	err := a.link.invoke(ctx, newRequestID, &emptypb.Empty{}, &id)
 	if err == nil || unsupported(err) {
 		err = a.link.invoke(ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
 	}

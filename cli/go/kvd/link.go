@@ -10,11 +10,13 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/peer"
 )
 
 type lane int
@@ -44,8 +46,9 @@ type link struct {
 	conn      *grpc.ClientConn
 	dialErr   error
 	close     context.CancelFunc
-	closed    context.Context // ends after the connection, so that the member sees no cancellation
-	keptUntil time.Time       // unless it is used or broken; see dismiss
+	closed    context.Context           // ends after the connection, so that the member sees no cancellation
+	keptUntil time.Time                 // unless it is used or broken; see dismiss
+	reached   atomic.Pointer[peer.Peer] // nil until a call has ended
 
 	users     int  // guarded by Client.mu, like the following fields
 	abandoned int  // open calls that no user waits for
@@ -167,7 +170,9 @@ func (l *link) invoke(ctx context.Context, method string, req, res any, opts ...
 	if err := l.ready(ctx); err != nil {
 		return err
 	}
+	locate, located := l.locate()
+	defer located()
 	all := slices.Concat([]grpc.CallOption{anySize}, opts,
-		[]grpc.CallOption{grpc.WaitForReady(false)})
+		[]grpc.CallOption{grpc.WaitForReady(false), locate})
 	return l.conn.Invoke(clientv3.WithRequireLeader(ctx), method, req, res, all...)
 }

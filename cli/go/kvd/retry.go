@@ -34,7 +34,7 @@ type attempt struct {
 // run retires the connection if it fails.
 func (a *attempt) run(patience time.Duration, operation func(*attempt) error) error {
 	c := a.client
-	ctx, cancel := context.WithTimeout(a.unlimited, patience)
+	ctx, cancel := a.link.limit(a.unlimited, patience)
 	defer cancel()
 	if o := a.during; o != nil {
 		defer context.AfterFunc(o.over, func() {
@@ -44,7 +44,7 @@ func (a *attempt) run(patience time.Duration, operation func(*attempt) error) er
 		})()
 	}
 	a.ctx, a.began = ctx, time.Now()
-	err := operation(a)
+	err := asTimeout(ctx, operation(a))
 	if err == nil || hasEnded(a.unlimited) || !ofConnection(err) {
 		return err
 	}

@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 import math
-from typing import AsyncIterator
+from typing import AsyncIterator, Optional
 
 from ._channel import Metadata
 from ._failure import Code, Failure, Kind
-from ._links import Link
+from ._links import Lane, Link
 from ._members import Members
-from ._tasks import Gate, now
+from ._tasks import Gate, later, now, settle
+from ._traffic import Traffic
 from ._wire import Message, decode, encode
 
 PATIENCE = 2.0  # seconds for the first attempt; doubles after each attempt that times out
@@ -19,6 +20,7 @@ REPLACED = ("a recovery has replaced the endpoint's cluster; to return to it del
             "delete the context's file in contexts.json-recoveries or the login directory's "
             "recovery.json, if any, and restart the client with only its endpoints")
 
+_SAMPLE_SECONDS = 1.0
 _MEMBER_LIST = "/etcdserverpb.Cluster/MemberList"
 _LINEARIZABLE = encode((1, 1))
 _UNRELATED = "the endpoint belongs to another cluster than the one that this client has used"
@@ -67,8 +69,31 @@ class Attempt:
             mutex.leave()
 
     def start(self, method: str, request: bytes, more: Metadata = ()) -> "asyncio.Future[bytes]":
-        timeout = None if self.limit == math.inf else max(self.limit - now(), 0)
-        return self.link.channel().call(method, request, timeout, [*self.metadata(), *more])
+        """Renewals and releases have connections without large messages, and a fixed limit."""
+        extensible = self.link.lane in (Lane.CALLS, Lane.WAITS) and \
+            now() + _SAMPLE_SECONDS < self.limit < self.deadline
+        limit = self.deadline if extensible else self.limit
+        timeout = None if limit == math.inf else max(limit - now(), 0)
+        call = self.link.channel().call(method, request, timeout, [*self.metadata(), *more])
+        if extensible:
+            self._end_when_silent(call)
+        return call
+
+    def _end_when_silent(self, call: "asyncio.Future[bytes]") -> None:
+        """Fails the call at the limit, which moves while the connection transfers data."""
+        def sample(before: Optional[Traffic], is_last: bool) -> None:
+            nonlocal timer
+            traffic = self.link.meter.read()
+            if traffic and before and traffic.moved_since(before):
+                self.extend()
+            elif is_last:
+                return settle(call, Failure(Code.DEADLINE_EXCEEDED, "Deadline Exceeded"))
+            # After a blocked event loop, a response that has arrived still gets its turn.
+            due = min(max(self.limit, now() + _SAMPLE_SECONDS / 10), now() + _SAMPLE_SECONDS)
+            timer = later(due, lambda: sample(traffic, due >= self.limit))
+
+        timer = later(now() + _SAMPLE_SECONDS, lambda: sample(None, False))
+        call.add_done_callback(lambda _: timer.cancel())
 
     async def call(self, method: str, request: bytes, more: Metadata = ()) -> Message:
         return await self.checked(await decode(await self.start(method, request, more)))

@@ -50,11 +50,17 @@ class Channel(abc.ABC):
 
     def call(self, method: str, request: bytes, timeout: Optional[float],
              metadata: Metadata) -> "asyncio.Future[bytes]":
-        """The future fails with Failure. Canceling it cancels the call."""
+        """The future fails with Failure. Canceling or failing it cancels the call."""
+        def end(_: object) -> None:
+            if future.cancelled() or future.exception():
+                call.cancel()
+            if not future.cancelled():
+                self._heard()
+
         future: asyncio.Future[bytes] = self._loop.create_future()
         call = self._start(self._channel.unary_unary(method), future, request,
                            timeout=timeout, metadata=tuple(metadata))
-        future.add_done_callback(lambda _: call.cancel() if future.cancelled() else self._heard())
+        future.add_done_callback(end)
         return future
 
     def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:

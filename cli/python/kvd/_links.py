@@ -8,6 +8,7 @@ its calls, and a member may release the hold of a canceled Acquire.
 import asyncio
 import contextlib
 import enum
+import itertools
 import os
 import urllib.parse
 from typing import Any, Callable, Coroutine, Optional
@@ -20,12 +21,14 @@ from ._members import Member
 from ._search import DIAL_SECONDS
 from ._tasks import later, now
 from ._tls import Tls
+from ._traffic import Meter
 
 _WAITS_MAX = 16  # users of one connection; far below the server's default limit of open calls
 _FILES_SECONDS = 0.1  # between two checks of the TLS files of a connection that is often idle
 _NEW_KEY_SECONDS = 2.0  # kvctl login on a member revokes a key before it stores the next
 _ADDRESS_MS = 6000  # leaves time for a second address within DIAL_SECONDS
 _HANDSHAKE_SECONDS = 1.0  # less than a fork waits for connections to close
+_SERIALS = itertools.count()
 
 # No pings: when one times out, gRPC cancels the open calls.
 _CHANNEL_OPTIONS: Options = [
@@ -51,7 +54,9 @@ class Link:
         self.opened = self._checked = now()
         self.has_worked = False  # a member has served a call on it
         self.suspect = False  # a call has failed in a way that another connection may cure
-        target, options = member.address, _CHANNEL_OPTIONS
+        mark = f"#kvd-{next(_SERIALS)}"  # gRPC ignores the fragment of a target
+        self.meter = Meter(mark)
+        target, options = member.address + mark, _CHANNEL_OPTIONS
         if member.path:
             target = "unix://" + urllib.parse.quote(os.fsencode(member.path))
             options = [*options, ("grpc.default_authority", member.host if member.secure else

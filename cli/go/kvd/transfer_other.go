@@ -1,0 +1,7 @@
+//go:build !linux
+
+package kvd
+
+import "net"
+
+func trafficOf(_, _ *net.TCPAddr) (traffic, bool) { return traffic{}, false }
