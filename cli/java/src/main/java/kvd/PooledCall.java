@@ -17,9 +17,13 @@ import java.util.function.Consumer;
  */
 final class PooledCall<Q, R> extends ClientCall<Q, R> {
     private static final long NO_WATCH = -1;
+    private static final Exception MOVED = new Exception("the connection is closed");
 
     private final CompletableFuture<StreamPool.Slot> slot;
     private final Executor callbacks;
+    private final boolean isUnary;
+    private final boolean renews;
+    private final Runnable moveOn = () -> enqueue(call -> call.cancel("it was replaced", MOVED));
     private CompletableFuture<ClientCall<Q, R>> steps;
     private volatile long startRevision = NO_WATCH;
     private volatile boolean canceled;
@@ -28,6 +32,8 @@ final class PooledCall<Q, R> extends ClientCall<Q, R> {
             CompletableFuture<StreamPool.Slot> slot, Executor callbacks) {
         this.slot = slot;
         this.callbacks = callbacks;
+        isUnary = method.getType() == MethodDescriptor.MethodType.UNARY;
+        renews = method.getFullMethodName().equals(Connection.RENEW);
         steps = slot.thenApply(reserved -> reserved.connection().newCall(method, options));
     }
 
@@ -46,7 +52,12 @@ final class PooledCall<Q, R> extends ClientCall<Q, R> {
     @Override
     public void start(Listener<R> listener, Metadata headers) {
         var relay = new Relay(listener);
-        enqueue(call -> call.start(relay, headers));
+        enqueue(call -> {
+            if (renews) {
+                slot.join().connection().keepAlives().add(moveOn);
+            }
+            call.start(relay, headers);
+        });
         slot.exceptionallyAsync(error -> {
             relay.report(Status.fromThrowable(error), new Metadata());
             return null;
@@ -105,11 +116,14 @@ final class PooledCall<Q, R> extends ClientCall<Q, R> {
         @Override
         public void onClose(Status status, Metadata trailers) {
             slot.join().release().run();
-            if (status.getCode() == Status.Code.CANCELLED || !Failure.of(status).isTemporary()) {
+            Connection connection = slot.join().connection();
+            connection.keepAlives().remove(moveOn);
+            Failure failure = Failure.of(status);
+            if (status.getCode() == Status.Code.CANCELLED && status.getCause() != MOVED
+                    || !failure.isTemporary() || isUnary && failure == Failure.AGAIN) {
                 report(status, trailers);
                 return;
             }
-            Connection connection = slot.join().connection();
             connection.noteFailure(status);
             // The prefix also keeps jetcd from ending a watch whose member has no leader.
             report(Status.UNAVAILABLE.withDescription(

@@ -73,7 +73,7 @@ final class Waiter {
         checkWaiting();
         var reserved = pool.reserve(FOREVER);
         var reply = reserved.thenCompose(slot -> slot.connection()
-                .call("kvd.v1.Lock/Acquire", request(), Connection.NO_TIMEOUT)
+                .call(Connection.ACQUIRE, request(), Connection.NO_TIMEOUT)
                 .whenComplete((result, error) -> slot.release().run()));
         try {
             var settled = CompletableFuture.anyOf(reply, hold.ended());
