@@ -4,6 +4,7 @@
 #include <jansson.h>
 #include <kvd.h>
 #include <poll.h>
+#include <pthread.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 static struct kvd_client *client;
 static struct kvd_lock *locks['z' + 1]; /* by their one-letter names */
 static struct pollfd notices['z' + 1];  /* readable after a loss */
+static struct kvd_lease *session;
 static struct kvd_cache *view;
 static struct kvd_error err;
 static sem_t blocked;
@@ -57,10 +59,71 @@ static void on_lost(void *owner, const struct kvd_error *why)
 
 /* Each command returns its result, or NULL with err set. */
 
+static json_t *run_session(const json_t *command)
+{
+    struct kvd_lease_options options = {.ttl_s = (int64_t)number_of(command, "ttl", 0)};
+
+    return kvd_lease_open(client, &options, &session, &err) == 0
+               ? json_integer(kvd_lease_id(session))
+               : NULL;
+}
+
+static struct kvd_lease *session_of(const json_t *command)
+{
+    return json_object_get(command, "session") != NULL ? session : NULL;
+}
+
+struct canceler {
+    struct kvd_client *scope;
+    struct pollfd done;
+    int timeout_ms;
+};
+
+static void *cancel_later(void *arg)
+{
+    struct canceler *canceler = arg;
+
+    if (poll(&canceler->done, 1, canceler->timeout_ms) == 0) {
+        kvd_cancel(canceler->scope);
+    }
+    return NULL;
+}
+
+/* A candidate that wins leads until the driver exits. */
+static json_t *run_campaign(const json_t *command)
+{
+    struct kvd_campaign_options options = {.ttl_s = (int64_t)number_of(command, "ttl", 0),
+                                           .lease = session_of(command),
+                                           .lost = on_lost,
+                                           .lost_owner = notice_of(command)};
+    struct canceler canceler = {.done = {.fd = eventfd(0, 0), .events = POLLIN},
+                                .timeout_ms = timeout_ms(command)};
+    struct kvd_candidate *candidate;
+    pthread_t thread;
+    int rc;
+
+    *notice_of(command) = (struct pollfd){.fd = eventfd(0, 0), .events = POLLIN};
+    if (kvd_scope(client, &canceler.scope, &err) != 0 ||
+        pthread_create(&thread, NULL, cancel_later, &canceler) != 0) {
+        abort();
+    }
+    rc = kvd_campaign(canceler.scope, kvd_str(text_of(command, "key")), kvd_str("value"),
+                      &options, &candidate, &err);
+    eventfd_write(canceler.done.fd, 1);
+    pthread_join(thread, NULL);
+    close(canceler.done.fd);
+    if (rc != 0) {
+        kvd_close(canceler.scope);
+        return NULL;
+    }
+    return json_integer(kvd_candidate_fence(candidate).token);
+}
+
 static json_t *run_lock(const json_t *command)
 {
     double wait = number_of(command, "wait", -1);
     struct kvd_lock_options options = {.ttl_s = (int64_t)number_of(command, "ttl", 0),
+                                       .lease = session_of(command),
                                        .lost = on_lost,
                                        .lost_owner = notice_of(command)};
     struct kvd_pending *pending;
@@ -100,6 +163,26 @@ static json_t *run_check(const json_t *command)
 {
     err = (struct kvd_error){.code = KVD_LOST, .text = "no time is left"};
     return kvd_lock_left_ms(*lock_of(command)) > 0 ? json_null() : NULL;
+}
+
+/* Frees the result. */
+static json_t *first_value(struct kvd_result *found)
+{
+    json_t *value = found->n_kvs > 0
+                        ? json_stringn(found->kvs[0].value.ptr, found->kvs[0].value.len)
+                        : json_null();
+
+    kvd_result_free(found);
+    return value;
+}
+
+static json_t *run_get(const json_t *command)
+{
+    struct kvd_result *found;
+
+    return kvd_get(client, kvd_key(text_of(command, "key")), NULL, &found, &err) == 0
+               ? first_value(found)
+               : NULL;
 }
 
 static json_t *run_put(const json_t *command)
@@ -163,13 +246,7 @@ static json_t *run_mirror(const json_t *command)
 
 static json_t *run_mirrored(const json_t *command)
 {
-    struct kvd_result *found = kvd_cache_get(view, kvd_key(text_of(command, "key")));
-    json_t *value = found->n_kvs > 0
-                        ? json_stringn(found->kvs[0].value.ptr, found->kvs[0].value.len)
-                        : json_null();
-
-    kvd_result_free(found);
-    return value;
+    return first_value(kvd_cache_get(view, kvd_key(text_of(command, "key"))));
 }
 
 /* libkvd shares no lock with the program, so its only thread can just as well sleep. */
@@ -185,11 +262,13 @@ static json_t *run(const json_t *command)
         const char *op;
         json_t *(*run)(const json_t *command);
     } rows[] = {
-        {"lock", run_lock},     {"lost", run_lost},
-        {"put", run_put},       {"block", run_block},
-        {"busy", run_busy},     {"blocked-stale", run_blocked_stale},
-        {"mirror", run_mirror}, {"mirrored", run_mirrored},
-        {"unlock", run_unlock}, {"check", run_check},
+        {"lock", run_lock},         {"lost", run_lost},
+        {"put", run_put},           {"block", run_block},
+        {"busy", run_busy},         {"blocked-stale", run_blocked_stale},
+        {"mirror", run_mirror},     {"mirrored", run_mirrored},
+        {"unlock", run_unlock},     {"check", run_check},
+        {"get", run_get},           {"session", run_session},
+        {"campaign", run_campaign},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -227,6 +306,8 @@ static const char *error_kind(void)
         return "busy";
     case KVD_CANCELED:
         return "timeout";
+    case KVD_UNKNOWN:
+        return "unknown";
     default:
         return "rejected";
     }
@@ -234,11 +315,12 @@ static const char *error_kind(void)
 
 int main(int argc, char **argv)
 {
-    char line[16384];
+    char *line = NULL;
+    size_t size = 0;
 
     sem_init(&blocked, 0, 0);
     (void)open_client(argc, argv); /* a failure answers every command */
-    while (fgets(line, sizeof(line), stdin) != NULL) {
+    while (getline(&line, &size, stdin) > 0) {
         json_t *command = json_loads(line, 0, NULL);
         json_t *result = client != NULL ? run(command) : NULL;
         json_t *answer = result != NULL ? json_pack("{s:o}", "result", result)
