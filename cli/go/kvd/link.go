@@ -10,6 +10,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,7 @@ type link struct {
 	closed    context.Context           // ends after the connection, so that the member sees no cancellation
 	keptUntil time.Time                 // unless it is used or broken; see dismiss
 	reached   atomic.Pointer[peer.Peer] // nil until a call has ended
+	locating  sync.Once
 
 	users     int  // guarded by Client.mu, like the following fields
 	abandoned int  // open calls that no user waits for

@@ -33,17 +33,19 @@ func (t traffic) movedSince(before traffic) bool {
 }
 
 // traffic returns false if the counters are not available.
-func (l *link) traffic(ctx context.Context) (traffic, bool) {
+func (l *link) traffic() (traffic, bool) {
 	select {
 	case <-l.dialed:
 	default:
 		return traffic{}, false
 	}
-	if l.reached.Load() == nil { // a call reports its addresses when it ends, even unanswered
-		ctx, cancel := context.WithTimeout(ctx, locateLimit)
-		defer cancel()
-		_ = l.invoke(ctx, newRequestID, &emptypb.Empty{}, &emptypb.Empty{})
-	}
+	l.locating.Do(func() {
+		if l.reached.Load() == nil { // a call reports its addresses when it ends, even unanswered
+			ctx, cancel := context.WithTimeout(context.Background(), locateLimit)
+			defer cancel()
+			_ = l.invoke(ctx, newRequestID, &emptypb.Empty{}, &emptypb.Empty{})
+		}
+	})
 	if reached := l.reached.Load(); reached != nil {
 		local, isTCP := reached.LocalAddr.(*net.TCPAddr)
 		if remote, ok := reached.Addr.(*net.TCPAddr); ok && isTCP {
@@ -72,9 +74,9 @@ func (l *link) limit(ctx context.Context, patience time.Duration) (context.Conte
 	ctx, cancel := context.WithCancelCause(ctx)
 	end := time.Now().Add(patience)
 	timer := time.AfterFunc(samplePause, func() {
-		before, known := l.traffic(ctx)
+		before, known := l.traffic()
 		for sleep(ctx, min(samplePause, time.Until(end))) {
-			now, ok := l.traffic(ctx)
+			now, ok := l.traffic()
 			if known && ok && now.movedSince(before) {
 				end = time.Now().Add(patience)
 			} else if !time.Now().Before(end) {
