@@ -3,6 +3,7 @@ package kvd
 import (
 	"encoding/binary"
 	"net"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,8 +15,13 @@ const (
 	infoAcknowledgedAt, infoReceivedAt              = 120, 128
 )
 
+// oneSocket keeps a burst of late calls from using up file descriptors.
+var oneSocket sync.Mutex
+
 // trafficOf finds the connection by its addresses, because gRPC does not expose its socket.
 func trafficOf(local, remote *net.TCPAddr) (traffic, bool) {
+	oneSocket.Lock()
+	defer oneSocket.Unlock()
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return traffic{}, false
