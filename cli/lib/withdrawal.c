@@ -70,7 +70,6 @@ static bool pause_for(struct withdrawals *all, int64_t pause_ms)
 {
     int64_t until_ms = clock_after(pause_ms);
 
-    pthread_cond_broadcast(&all->changed);
     while (!atomic_load(&all->closing) && await_change(all, until_ms)) {
     }
     return !atomic_load(&all->closing);
@@ -143,7 +142,10 @@ static bool remove_entry(struct withdrawal *one)
         final = rc != ERR_NETWORK && rc != ERR_TIMEOUT && rc != ERR_UNKNOWN &&
                 (rc != ERR_REFUSED || request.grpc_code != GRPC_UNAVAILABLE);
         one->options.in_doubt |= one->options.entry.hold != NULL && request.interrupted;
-        one->tried = true;
+        if (!one->tried) {
+            one->tried = true;
+            pthread_cond_broadcast(&all->changed);
+        }
     } while (!final && pause_for(all, RETRY_MS));
     one->removing = false;
     return rc == 0;
@@ -233,7 +235,6 @@ static void *withdraw(void *arg)
            await_return(one, &check_ms)) {
     }
     one->ended = true;
-    pthread_cond_broadcast(&one->all->changed);
     pthread_mutex_unlock(&one->all->mutex);
     return NULL;
 }

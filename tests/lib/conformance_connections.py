@@ -159,9 +159,8 @@ class CanceledWaits(OneMember):
         """Leases do not expire without a quorum. Here the test renews them instead."""
         def renew() -> None:
             for entry in entries.values():
-                stream = self.api.stream("etcdserverpb.Lease/LeaseKeepAlive", ID=entry.lease)
-                stream.read(SECONDS)
-                stream.cancel()
+                renewals.send(ID=entry.lease)
+                self.assertIsNotNone(renewals.read(SECONDS))
 
         def have_left() -> bool:
             renew()
@@ -169,12 +168,15 @@ class CanceledWaits(OneMember):
                                          name=(self.name + wait).encode()).line) == 1
                        for wait in self.waits)
 
-        waiters, entries = self.queue_up(TTL + 4)
+        renewals = self.api.stream("etcdserverpb.Lease/LeaseKeepAlive")
+        self.addCleanup(renewals.cancel)
+        waiters, entries = self.queue_up(2 * TTL)
         with self.outage():
             self.await_cancellations(waiters)
-            for _ in range(TTL + 6):
+            for _ in range(2 * TTL + 2):
                 renew()
                 time.sleep(1)
+            self.await_queue(self.name + "lock", 2)  # it has not expired
         eventually("the waits have left their queues", have_left, SECONDS, 0.2)
 
 
@@ -207,11 +209,12 @@ class SlowTransfers(OneMember):
             self.assertTrue(self.client("get", self.result) == value)
 
     def test_a_slow_request_arrives(self) -> None:
-        with self.transferred_once(5):
-            self.client("put", self.result, value="v" * (5 * BYTES_PER_SECOND))
+        with self.transferred_once(8):
+            self.client("put", self.result, value="v" * (8 * BYTES_PER_SECOND))
 
     def test_a_slow_event_arrives(self) -> None:
         self.client("mirror", self.result)
+        time.sleep(2.5)  # an unanswered first query for the members would keep a connection open
         with self.transferred_once(TTL):
             value = self.store(TTL)
             eventually("the event has arrived",

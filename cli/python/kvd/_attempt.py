@@ -81,6 +81,8 @@ class Attempt:
 
     def _end_when_silent(self, call: "asyncio.Future[bytes]") -> None:
         """Fails the call at the limit, which moves while the connection transfers data."""
+        timer: asyncio.TimerHandle
+
         def sample(before: Optional[Traffic], is_last: bool) -> None:
             nonlocal timer
             traffic = self.link.meter.read()
