@@ -103,8 +103,10 @@ class CanceledWaits(OneMember):
     waits = ["lock", "lock in a session", "campaign"]
 
     def begin(self, waiter: Driver, wait: str, ttl: int, timeout: float) -> None:
-        lease = {"session": "s"} if "session" in wait else {"ttl": ttl}
-        waiter.send(wait.split()[0], self.name + wait, lock="a", timeout=timeout, **lease)
+        fields: dict[str, Any] = {"session": "s"} if "session" in wait else {"ttl": ttl}
+        if "named" in wait:
+            fields["hold"] = "named"
+        waiter.send(wait.split()[0], self.name + wait, lock="a", timeout=timeout, **fields)
 
     def queue_up(self, ttl: int) -> tuple[dict[str, Driver], dict[str, Any]]:
         """Returns the waiters and their entries in the queues."""
@@ -130,7 +132,7 @@ class CanceledWaits(OneMember):
         for wait in self.waits:
             self.await_queue(self.name + wait, 1)
 
-        if wait := next((wait for wait in self.waits if wait == "lock in a session"), ""):
+        for wait in (wait for wait in self.waits if wait.startswith("lock in a session")):
             # A member that was paused applies the request now, and the lock is free.
             self.rivals[wait].release()
             late = self.api.call("kvd.v1.Lock/Acquire", name=(self.name + wait).encode(),
@@ -139,7 +141,7 @@ class CanceledWaits(OneMember):
             self.await_queue(self.name + wait, 0)
 
     def test_the_removal_of_a_canceled_wait_spares_the_next_one(self) -> None:
-        waiters, entries = self.queue_up(LONG_TTL)
+        waiters, _ = self.queue_up(LONG_TTL)
         with self.outage():
             self.await_cancellations(waiters)
             for wait, waiter in waiters.items():
@@ -149,10 +151,12 @@ class CanceledWaits(OneMember):
             if "session" not in wait:
                 self.begin(waiter, wait, LONG_TTL, SECONDS)
             self.rivals[wait].release()
+        tokens = {wait: waiter.receive() for wait, waiter in waiters.items()}
+        for waiter in waiters.values():
+            waiter.send("lost", lock="a", timeout=3)
         for wait, waiter in waiters.items():
-            token = waiter.receive()
-            self.assertFalse(waiter("lost", lock="a", timeout=0.5), wait)
-            self.assertEqual(self.await_queue(self.name + wait, 1)[0].token, token)
+            self.assertFalse(waiter.receive(), wait)
+            self.assertEqual(self.await_queue(self.name + wait, 1)[0].token, tokens[wait])
 
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak: it waits for longer than a TTL")
     def test_a_canceled_wait_outlasts_an_outage_that_is_longer_than_its_ttl(self) -> None:

@@ -129,6 +129,7 @@ static json_t *run_lock(const json_t *command)
     struct kvd_pending *pending;
     struct pollfd done = {.events = POLLIN};
 
+    options.hold = json_string_value(json_object_get(command, "hold"));
     if (wait >= 0) {
         options.wait_ms = wait == 0 ? KVD_TRY : (int64_t)(wait * 1000);
     }

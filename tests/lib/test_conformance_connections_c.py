@@ -17,7 +17,8 @@ def setUpModule() -> None:
 
 class CanceledWaits(rules.CanceledWaits, unittest.TestCase):
     command = drivers.C
-    waits = [*rules.CanceledWaits.waits, "campaign in a session"]
+    waits = [*rules.CanceledWaits.waits, "campaign in a session",
+             "lock in a session with a named hold"]
 
 
 class SlowTransfers(rules.SlowTransfers, unittest.TestCase):
