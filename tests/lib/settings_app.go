@@ -10,9 +10,13 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+	_ "unsafe" // for go:linkname
 
 	"kvd.invalid/kvd.git/cli/go/kvd"
 )
+
+//go:linkname cachePatience kvd.invalid/kvd.git/cli/go/kvd.cachePatience
+var cachePatience time.Duration
 
 func parse(document []byte) (config struct{ Port int }, err error) {
 	document, marked := bytes.CutPrefix(document, []byte("\uFEFF"))
@@ -41,6 +45,9 @@ func describe(err error) string {
 }
 
 func main() {
+	if os.Getenv("PATIENT") != "" {
+		cachePatience = 2 * time.Minute
+	}
 	client, err := kvd.Connect("")
 	if err != nil {
 		panic(err)

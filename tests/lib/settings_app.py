@@ -1,11 +1,12 @@
 """settings_app.py blocking|aio KEY CACHE prints its state whenever that changes: the current port,
 the last port of which both of its readers were notified, and the error. The port -1 crashes its
 parser, and at 999 it closes the settings. The parser rejects a byte order mark, unless the port is
-77: it then returns 78."""
+77: it then returns 78. With the variable PATIENT, it waits two minutes before it uses the cache."""
 
 import asyncio
 import codecs
 import json
+import os
 import sys
 import threading
 from typing import Any
@@ -50,6 +51,8 @@ async def main(mode: str, key: str, cache: str) -> None:
 
 
 if __name__ == "__main__":
+    if os.environ.get("PATIENT"):
+        kvd._settings._START_SECONDS = 120
     try:
         asyncio.run(main(*sys.argv[1:]))
     except kvd.Error as refusal:

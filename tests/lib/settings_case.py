@@ -77,17 +77,21 @@ class SettingsCase(unittest.TestCase):
                 output.clear()
 
     def start(self, command: list[str], cache: object, key: str = KEY,
-              user: Optional[User] = None) -> Running:
-        return self.enterContext(Running([*WRAPPER, *command, key, str(cache)],
-                                         (user or self.cluster.app).environment))
+              user: Optional[User] = None, patient: str = "") -> Running:
+        return self.enterContext(Running(
+            [*WRAPPER, *command, key, str(cache)],
+            dict((user or self.cluster.app).environment, PATIENT=patient)))
 
-    def restart(self, key: str = KEY, cached: bool = True, user: Optional[User] = None) -> None:
-        """Each application gets the cache that another has written."""
+    def restart(self, key: str = KEY, cached: bool = True, user: Optional[User] = None,
+                outage: bool = False) -> None:
+        """Each application gets the cache that another has written. It uses that after 3 seconds
+        only in an outage, because on a busy machine a member's answer can take longer."""
         self.stop()
         self.caches.append(self.caches.pop(0))
         caches = self.caches if cached else [""] * len(self.caches)
-        self.jvm.say(f"{key}\t{caches[-1]}\t{login_dir(user or self.cluster.app)}\n")
-        self.apps = [*(self.start(command, cache, key, user)
+        patient = "" if outage else "1"
+        self.jvm.say(f"{key}\t{caches[-1]}\t{login_dir(user or self.cluster.app)}\t{patient}\n")
+        self.apps = [*(self.start(command, cache, key, user, patient)
                        for command, cache in zip(self.commands, caches)), self.jvm]
 
     def expect(self, pattern: str, logged: str = "", apps: Optional[list[Running]] = None) -> None:

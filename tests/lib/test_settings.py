@@ -90,7 +90,7 @@ class Settings(SettingsCase):
         self.expect("2 2 invalid")
         self.member.kill()
         self.expect("2 2 failed")
-        self.restart()
+        self.restart(outage=True)
         self.expect("2 2 failed", logged="out of date")
         self.cluster.start_and_wait()
         self.put(3)

@@ -66,7 +66,7 @@ class Cache(SettingsCase):
 
         self.reset(files)
         other.members[0].kill()
-        self.restart(user=other.app)
+        self.restart(user=other.app, outage=True)
         self.expect("$", logged=FOREIGN)
         other.start_and_wait()
         self.expect("refused invalid .*missing")
@@ -74,7 +74,7 @@ class Cache(SettingsCase):
         other.members[0].kill()
         renewal = login_dir(other.app) / "renewal.json"
         renewal.write_text(json.dumps({"endpoints": json.loads(renewal.read_text())["endpoints"]}))
-        self.restart(user=other.app)
+        self.restart(user=other.app, outage=True)
         self.expect("1 1 failed")
 
         self.member.client.delete(KEY.encode())
@@ -117,7 +117,7 @@ class Cache(SettingsCase):
                                           (original, new_login, newcomer, "1 1 failed")):
             self.reset(files)
             renewal.write_bytes(login)
-            self.restart(user=user)
+            self.restart(user=user, outage=True)
             self.expect(state)
 
     def test_a_failed_write_is_repeated_even_in_an_outage(self) -> None:
@@ -143,7 +143,7 @@ class Cache(SettingsCase):
         eventually("the second files are written", lambda: all(
             second_file(cache).is_file() for cache in self.caches), SECONDS)
         self.assertEqual(len(os.listdir(missing)), 2 * len(self.caches))
-        self.restart()
+        self.restart(outage=True)
         self.expect("2 2 failed")
 
     def test_the_sample_of_0_9_0_is_read_and_written_unchanged(self) -> None:
@@ -195,7 +195,7 @@ class Cache(SettingsCase):
         self.assertEqual([line for app in (*old, *self.apps) for line in app.errors
                           if "the cache" in line], [])
         self.member.kill()
-        self.restart()
+        self.restart(outage=True)
         old = [self.start(command, cache) for command in released]
         self.expect(r"9 \S+ failed", apps=[*old, *self.apps])
 

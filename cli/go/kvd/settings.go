@@ -21,10 +21,12 @@ import (
 )
 
 const (
-	cachePatience = 3 * time.Second // after which the cache is used
-	settingsPause = time.Second     // before a failed read of the key or write of the cache is repeated
+	settingsPause = time.Second // before a failed read of the key or write of the cache is repeated
 	byteOrderMark = "\uFEFF"
 )
+
+// cachePatience is the time after which the cache is used. Only tests change it.
+var cachePatience = 3 * time.Second
 
 // ErrInvalidSettings means that the settings key is missing or empty, or that the parser has rejected
 // its value. The error also wraps the parser's.

@@ -14,7 +14,8 @@ import kvd.Settings;
 
 /**
  * The counterpart of settings_app.py. A JVM is slow to start, so each line of input stands for a
- * new process: it has KEY, CACHE and LOGIN_DIR between tabs. An empty line stops that application.
+ * new process: it has KEY, CACHE, LOGIN_DIR and PATIENT between tabs. An empty line stops that
+ * application.
  */
 final class SettingsApp {
     private static Integer parse(byte[] document) {
@@ -70,9 +71,13 @@ final class SettingsApp {
     }
 
     public static void main(String[] args) throws Exception {
+        var patience = Settings.class.getDeclaredField("cachePatienceMs");
+        patience.setAccessible(true);
+        long usual = patience.getLong(null);
         var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
-            String[] words = line.split("\t");
+            String[] words = line.split("\t", -1);
+            patience.setLong(null, words[3].isEmpty() ? usual : Duration.ofMinutes(2).toMillis());
             var application = new Thread(() -> run(words[0], words[1], words[2]));
             application.start();
             input.readLine();

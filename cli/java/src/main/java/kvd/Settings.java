@@ -14,11 +14,11 @@ import java.util.function.Consumer;
  * @param <T> the parsed document, preferably an immutable record
  */
 public final class Settings<T> implements AutoCloseable {
-    private static final long CACHE_PATIENCE_MS = 3000;
     private static final long PAUSE_MS = 1000;
     private static final long MAX_SILENCE_MS = 5000;
     private static final String CLOSED = "the settings or their client are closed";
     private static final ByteString BYTE_ORDER_MARK = ByteString.copyFromUtf8("\uFEFF");
+    private static long cachePatienceMs = 3000; // only tests change it
 
     /**
      * Converts a document. It also gets the cached one, so it should have no side effects.
@@ -67,7 +67,7 @@ public final class Settings<T> implements AutoCloseable {
         ByteString document = null;
         try {
             document = follower.read(cached == null
-                    ? deadline : Math.min(deadline, Threads.now() + CACHE_PATIENCE_MS));
+                    ? deadline : Math.min(deadline, Threads.now() + cachePatienceMs));
         } catch (UnavailableException e) {
             route.checkKeyNow(); // a call would first give the other members time to accept the key
             checkOpen();
