@@ -146,6 +146,17 @@ class Cache(SettingsCase):
         self.restart(outage=True)
         self.expect("2 2 failed")
 
+    def test_the_second_file_does_not_replace_the_cache_of_another_key(self) -> None:
+        self.start_cluster()
+        neighbor = b"kvd settings " + b"/app/cluster".hex().encode() + b"\n{}"
+        for cache in self.caches:
+            second_file(cache).write_bytes(neighbor)
+        self.put(90)
+        self.restart()
+        self.expect("90 90 ok", logged="it has other content")
+        self.assertEqual({(cache.read_bytes(), second_file(cache).read_bytes())
+                          for cache in self.caches}, {(SAMPLE.read_bytes(), neighbor)})
+
     def test_the_sample_of_0_9_0_is_read_and_written_unchanged(self) -> None:
         self.start_cluster()
         for cache in self.caches:

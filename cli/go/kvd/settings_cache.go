@@ -19,11 +19,13 @@ import (
 const (
 	cacheMagic   = "kvd settings "
 	sourceSuffix = ".cluster"
-	sourceFormat = cacheMagic + "cluster=%016x origin=%016x rank=%d login=%s document=%s\n"
+	sourceMagic  = cacheMagic + "cluster="
+	sourceFormat = sourceMagic + "%016x origin=%016x rank=%d login=%s document=%s\n"
 )
 
 type cacheFile struct {
 	path    string
+	magic   string // a file that begins otherwise is not replaced
 	content []byte
 }
 
@@ -50,7 +52,7 @@ func (f cacheFile) replace() error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if magic := []byte(cacheMagic); !bytes.HasPrefix(old, magic) && !bytes.HasPrefix(magic, old) {
+	if magic := []byte(f.magic); !bytes.HasPrefix(old, magic) && !bytes.HasPrefix(magic, old) {
 		return errors.New("it has other content; delete it, or choose another file")
 	}
 	part, err := os.CreateTemp(filepath.Dir(f.path), ".kvd-")
@@ -100,7 +102,10 @@ func (c *settingsCache) readSource(document []byte) *cacheSource {
 func (c *settingsCache) write(document []byte, source cacheSource) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unwritten = []cacheFile{{c.path, append(c.header(), document...)}, {c.path + sourceSuffix, source.line(document)}}
+	c.unwritten = []cacheFile{
+		{c.path, cacheMagic, append(c.header(), document...)},
+		{c.path + sourceSuffix, sourceMagic, source.line(document)},
+	}
 	if err := c.flush(); err != nil {
 		logLater(slog.LevelWarn, "kvd: cannot write the cache; retrying", "file", c.unwritten[0].path, "reason", err.Error())
 	}

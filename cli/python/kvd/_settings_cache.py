@@ -15,7 +15,8 @@ from ._settings_source import Source
 
 _MAGIC = b"kvd settings "
 _SOURCE_SUFFIX = ".cluster"
-_SOURCE = re.compile(_MAGIC + rb"cluster=([0-9a-f]{16}) origin=([0-9a-f]{16}) rank=(-1|\d{1,18}) "
+_SOURCE_MAGIC = _MAGIC + b"cluster="
+_SOURCE = re.compile(_SOURCE_MAGIC + rb"([0-9a-f]{16}) origin=([0-9a-f]{16}) rank=(-1|\d{1,18}) "
                      rb"login=([0-9a-f]{64}) document=([0-9a-f]{64})\n")
 
 
@@ -56,9 +57,10 @@ def files(path: str, key: bytes, document: bytes, source: Source) -> list[tuple[
 
 def replace(path: str, content: bytes) -> None:
     """Replaces the file atomically, so processes can share it. Its mode is 0600."""
+    magic = _SOURCE_MAGIC if content.startswith(_SOURCE_MAGIC) else _MAGIC
     _check_regular(path)
     with contextlib.suppress(FileNotFoundError), open(path, "rb") as old:
-        if not _MAGIC.startswith(old.read(len(_MAGIC))):
+        if not magic.startswith(old.read(len(magic))):
             raise OSError("it has other content; delete it, or choose another file")
     fd, part = tempfile.mkstemp(dir=os.path.dirname(path), prefix=".kvd-")
     try:

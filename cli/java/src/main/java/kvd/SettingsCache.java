@@ -177,9 +177,9 @@ final class SettingsCache {
     }
 
     /** It is atomic, so processes can share the file. Its mode is 0600. */
-    private static void replace(Path file, ByteString content) throws IOException {
+    private void replace(Path file, ByteString content) throws IOException {
         ByteString old = content(file);
-        ByteString magic = ByteString.copyFromUtf8(MAGIC);
+        ByteString magic = ByteString.copyFromUtf8(file.equals(path) ? MAGIC : MAGIC + "cluster=");
         if (!old.startsWith(magic) && !magic.startsWith(old)) {
             throw new IOException("it has other content; delete it, or choose another file");
         }
