@@ -18,6 +18,7 @@ from tests.lib import drivers
 
 SECONDS = 60
 KEY = "/app/settings.json"
+FOREIGN = "it was written for another cluster"
 
 
 def python_app(mode: str, package: str = drivers.PYTHON_PATH) -> list[str]:
@@ -26,6 +27,10 @@ def python_app(mode: str, package: str = drivers.PYTHON_PATH) -> list[str]:
 
 def login_dir(user: User) -> pathlib.Path:
     return pathlib.Path(user.credentials()["cert"]).parent
+
+
+def second_file(cache: pathlib.Path) -> pathlib.Path:
+    return cache.with_name(cache.name + ".cluster")
 
 
 class SettingsCase(unittest.TestCase):
@@ -102,3 +107,27 @@ class SettingsCase(unittest.TestCase):
             return True
 
         eventually(pattern, shown, SECONDS)
+
+
+class CacheCase(SettingsCase):
+    python_modes = ("aio",)  # the blocking client has the same code for the cache
+
+    def fill(self, port: int) -> dict[pathlib.Path, bytes]:
+        """Returns the files that the applications have written."""
+        self.put(port)
+        self.restart()
+        self.expect(f"{port} {port} ok")
+        self.stop()
+        files = {path: path.read_bytes()
+                 for cache in self.caches for path in (cache, second_file(cache))}
+        self.assertEqual(len(set(files.values())), 2, "all libraries write the same bytes")
+        self.assertEqual({path.stat().st_mode & 0o777 for path in files}, {0o600})
+        return files
+
+    def reset(self, files: dict[pathlib.Path, bytes], **fields: str) -> None:
+        """Writes the files again, with other values for these fields of the second one."""
+        self.stop()
+        for path, content in files.items():
+            for name, value in fields.items():
+                content = re.sub(rf" {name}=\S+".encode(), f" {name}={value}".encode(), content)
+            path.write_bytes(content)

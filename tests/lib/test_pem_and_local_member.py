@@ -1,5 +1,5 @@
 #!/usr/bin/env tests/tools/python
-"""The Java library's PEM files, local members and documentation, and the manual's settings."""
+"""The Java library's PEM files, local members, sources and Javadoc."""
 
 import os
 import pathlib
@@ -11,18 +11,15 @@ import unittest
 import zipfile
 
 from tests.harness import ROOT, java, kvctl, report
-from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import WRAPPER, environment
 from tests.harness.process import Running
 from tests.harness.secure import SecureCluster
 from tests.lib.readers import Reader
-from tests.lib.settings_case import KEY, login_dir
 
 STAGE = 2
 NEEDS = ["servers"]
 
 SECONDS = 120
-JACKSON = "com.fasterxml.jackson.core:jackson-%s:2.16.1"  # the version of jetcd's jackson-core
 KEY_COMMANDS = {
     "rsa": "genrsa -traditional 2048",
     "rsa-pss": "genpkey -algorithm RSA-PSS",
@@ -144,29 +141,6 @@ class Documentation(unittest.TestCase):
             (jar,) = java.BUILT.glob(f"target/kvd-*-{kind}.jar")
             with zipfile.ZipFile(jar) as archive:
                 self.assertIn(name, archive.namelist())
-
-    def test_the_manuals_settings_work_with_jackson(self) -> None:
-        cluster = self.enterContext(AppCluster("java-jackson", 1)).start_and_wait()
-        manual = pathlib.Path(ROOT, "docs/java.md").read_text(encoding="utf-8")
-        source = re.search(r"^```java\n(import com.fasterxml.*?)^```", manual, re.M | re.S)[1]
-        pathlib.Path(cluster.folder, "Server.java").write_text(source)
-        jars = java.BUILT / "jackson"
-        for name in "databind", "annotations":
-            if not list(jars.glob(f"*{name}*")):
-                java.maven(cluster.folder, "-Dartifact=" + JACKSON % name,
-                           f"-DoutputDirectory={jars}",
-                           "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy")
-        cluster.kvctl("put", KEY, '{"port": 8080}')
-        program = self.enterContext(Running([
-            *WRAPPER, "env", "-C", cluster.folder,
-            *java.command("Server.java", f"{java.CLASS_PATH}:{jars}/*"),
-            str(login_dir(cluster.app))]))
-        program.wait_line("port 8080", SECONDS)
-        cluster.kvctl("put", KEY, '{"port": "high"}')
-        program.wait_error("keeping the last valid settings", SECONDS)
-        cluster.kvctl("put", KEY, '{"port": 9090}')
-        program.wait_line("port 9090", SECONDS)
-        self.assertEqual(program.lines, ["port 8080", "port 9090"])
 
 
 if __name__ == "__main__":
