@@ -10,7 +10,7 @@ import shutil
 from tests.harness import report
 from tests.harness.cluster import eventually
 from tests.lib import drivers
-from tests.lib.settings_case import FOREIGN, KEY, SECONDS, CacheCase, login_dir, second_file
+from tests.lib.settings_case import FOREIGN, SECONDS, CacheCase, login_dir, second_file
 
 STAGE = 2
 NEEDS = ["servers"]
