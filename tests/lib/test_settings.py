@@ -9,6 +9,7 @@ import json
 import os
 import random
 import signal
+import time
 import unittest
 from typing import Iterator
 
@@ -41,6 +42,8 @@ class Settings(SettingsCase):
         self.start_cluster()
         revision = self.put(1)
         self.restart(cached=False)
+        self.expect("1 1 ok")
+        time.sleep(7)  # a cluster without writes must not count as silent, which takes 5 seconds
         self.expect("1 1 ok")
         with LocalConsole(self.member.environment, "--edit") as console:
             console.call("kvctl/edit", {

@@ -86,9 +86,11 @@ final class KeyFollower {
                 inbox.add(status);
             }
         }, headers);
+        // A watch that begins in the future gets no progress. This one may repeat the last value.
+        long start = Math.min(delivered + 1, lastRead.getRevision());
         try {
             call.sendMessage(WatchRequest.newBuilder().setCreateRequest(WatchCreateRequest
-                    .newBuilder().setKey(key).setStartRevision(delivered + 1)).build());
+                    .newBuilder().setKey(key).setStartRevision(start)).build());
             for (call.request(1); true;) {
                 Object next = inbox.poll(PROGRESS_MS, MILLISECONDS);
                 if (next instanceof Status status) {
