@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "node/node_parts.h"
 #include "tests/sim/world/sim_net.h"
 
 #define DURATION (24 * SIM_S)
@@ -42,13 +43,16 @@ static void elect_with_slow_voters(struct majority_run *run)
     expect_commits(run, DURATION / 2);
 }
 
-/* Every voter lacks a link, so any leader has a voter that agrees to depose it. */
+/* Every voter lacks a link, so any leader has a voter that agrees to depose it. Only the
+ * commit timeout may start an election here. `sim disks` bounds the handovers of a leader
+ * whose write lags behind. */
 static void cut_ring(struct majority_run *run, uint64_t low_ms, uint64_t high_ms)
 {
     uint32_t n = run->pattern.n_voters;
 
     for (uint32_t i = 0; i < n; i++) {
         set_syncs(run, i, low_ms, high_ms);
+        run->places[i]->node->disk_health.handed_ms = UINT64_MAX;
     }
     majority_run_set_link(run, 0, 3, LINK_CUT);
     majority_run_set_link(run, 1, 4, LINK_CUT);
