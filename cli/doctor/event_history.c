@@ -308,7 +308,8 @@ static bool ends_later(const struct reporter *reporter, size_t i)
  * text. */
 static void emit(struct reporter *reporter, const struct history_event *event, char *text)
 {
-    bool ended = event->note->kind != KVD__V1__NOTE_KIND__NOTE_CLOCK_SET;
+    bool ended = event->note->kind != KVD__V1__NOTE_KIND__NOTE_CLOCK_SET &&
+                 event->note->kind != KVD__V1__NOTE_KIND__NOTE_LEADER;
     int64_t at_ms = event->at_ms - (ended ? event->note->lasted_ms : 0);
 
     if (at_ms <= reporter->to_ms && event->at_ms >= reporter->from_ms) {
@@ -325,8 +326,10 @@ static void report_leader(struct reporter *reporter, const struct history_event 
     int64_t gap_ms;
 
     if (leader == 0) {
-        reporter->leaderless_ms =
-            reporter->leaderless_ms == 0 ? event->at_ms : reporter->leaderless_ms;
+        /* Until a commit timeout, only the members that were cut off lacked a leader. */
+        if (reporter->leaderless_ms == 0 || event->note->lasted_ms != 0) {
+            reporter->leaderless_ms = event->at_ms;
+        }
         return;
     }
     gap_ms = reporter->leaderless_ms != 0 ? event->at_ms - reporter->leaderless_ms : 0;

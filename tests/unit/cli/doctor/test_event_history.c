@@ -109,9 +109,9 @@ Test(history, a_commit_timeout_names_the_leader_that_was_given_up)
     add(2, KVD__V1__NOTE_KIND__NOTE_LEADER, 5000)->lasted_ms = 2100;
     add(2, KVD__V1__NOTE_KIND__NOTE_LEADER, 5010)->member = 2;
     build_history(0, MINUTE);
-    cr_expect_str_eq(
-        lines, "2900 m2 gave up the leader m1 after waiting 2.1 s for a commit\n"
-               "5010 leadership moved from m1 to m2, after 1.0 s without a leader\n");
+    cr_expect_str_eq(lines,
+                     "5000 m2 gave up the leader m1 after waiting 2.1 s for a commit\n"
+                     "5010 leadership moved from m1 to m2\n");
 }
 
 Test(history, a_voluntary_release_is_not_a_loss)
