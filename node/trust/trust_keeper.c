@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "kv/trust/trust.h"
+#include "node/pki/endorsement.h"
 #include "node/trust/trust_keeper_private.h"
 
 /* ---- the trust file and the view ---- */
@@ -64,16 +65,35 @@ void keeper_set_file(struct trust_keeper *keeper, const Kvd__Command__TrustFile 
     update_view(keeper);
 }
 
+/* Another member's offer can report a removal before the state does. The previous file
+ * then knows the key's member, whose vote may be needed to commit that removal here. */
+static uint64_t removed_member(const struct trust_keeper *keeper, const uint8_t *key_id)
+{
+    const Kvd__Command__TrustFile *previous = keeper->file;
+    const Kvd__V1__TrustedMember *listed;
+
+    if (previous == NULL || kv_trust_is_removed(keeper->node->kv, key_id)) {
+        return kv_trust_removed_member(keeper->node->kv, key_id);
+    }
+    for (size_t i = 0; i < previous->n_removed_members; i++) {
+        if (keeper_is_id(previous->removed_members[i]->id, key_id)) {
+            return previous->removed_members[i]->member_id;
+        }
+    }
+    listed = endorsement_find_listed(previous->peers, key_id);
+    return listed != NULL ? listed->key->member_id : 0;
+}
+
 /* A crash can take the state back to before it knew these keys. */
-static void add_removed_members(Kvd__Command__TrustFile *file, const struct kv *kv,
-                                struct arena *arena)
+static void add_removed_members(Kvd__Command__TrustFile *file,
+                                const struct trust_keeper *keeper, struct arena *arena)
 {
     const Kvd__V1__PeerTrust *peers = file->peers;
 
     file->removed_members = (Kvd__V1__ListedKey **)arena_alloc(
         arena, (peers->n_removed_keys + 1) * sizeof(file->removed_members[0]));
     for (size_t i = 0; i < peers->n_removed_keys; i++) {
-        uint64_t id = kv_trust_removed_member(kv, peers->removed_keys[i].data);
+        uint64_t id = removed_member(keeper, peers->removed_keys[i].data);
         Kvd__V1__ListedKey *key;
 
         if (id != 0) {
@@ -92,7 +112,7 @@ void keeper_set_peers(struct trust_keeper *keeper, Kvd__V1__PeerTrust *peers)
     struct arena arena = {.max = TRUST_FILE_MEMORY};
 
     file.peers = peers;
-    add_removed_members(&file, keeper->node->kv, &arena);
+    add_removed_members(&file, keeper, &arena);
     if (keeper->file != NULL) {
         file.endorsements = keeper->file->endorsements;
         file.n_endorsements = keeper->file->n_endorsements;
