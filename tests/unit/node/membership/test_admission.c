@@ -392,7 +392,7 @@ Test(admission, an_overwritten_configuration_does_not_dismiss_a_voter)
     start_member(voter);
     run_ms(20000);
     cr_expect_not(node_stopped(members[voter].node));
-    cr_expect_eq(node->status.leader, req.id);
+    cr_expect_eq(node->status.leader, id_of(old), "the removed voter must hand over");
 
     start_member(other); /* the removal can now be committed */
     run_ms(20000);
