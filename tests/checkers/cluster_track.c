@@ -82,7 +82,10 @@ static bool is_on(const struct cluster_track *track)
 void cluster_track_switch(struct cluster_track *track, int64_t revision, uint64_t applied,
                           bool on)
 {
-    if (applied > track->applied && on != is_on(track)) {
+    /* An entry that is applied in parts advances the revision before the index. */
+    bool is_newest = applied > track->applied || revision > track->last;
+
+    if (is_newest && on != is_on(track)) {
         track->switches =
             mem_grow(track->switches, (track->n_switches + 1) * sizeof(*track->switches));
         track->switches[track->n_switches++] =

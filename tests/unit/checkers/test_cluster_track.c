@@ -66,3 +66,20 @@ Test(cluster_track, a_switch_lies_between_two_looks)
     cr_expect(cluster_track_may_ask(&track, 6, true));
     cluster_track_close(&track);
 }
+
+Test(cluster_track, a_switch_inside_an_entry_is_dated_before_the_entry_ends)
+{
+    struct cluster_track track = {0};
+
+    cluster_track_switch(&track, 46, 73, true);
+    cluster_track_note(&track, 1 * TIME_S, 46, 73, 1);
+    cluster_track_switch(&track, 48, 73, false); /* entry 74 is partly applied */
+    cluster_track_note(&track, 2 * TIME_S, 48, 73, 1);
+    cluster_track_switch(&track, 46, 73, true); /* another member has not begun it */
+    cluster_track_switch(&track, 49, 74, false);
+    cluster_track_note(&track, 3 * TIME_S, 49, 74, 1);
+
+    cr_expect(cluster_track_may_ask(&track, 47, false));
+    cr_expect_not(cluster_track_may_ask(&track, 49, true));
+    cluster_track_close(&track);
+}
