@@ -218,6 +218,7 @@ void conns_go_away(struct conns *conns)
 
         if (conn->state == CONN_HTTP2) {
             wire_go_away(conn->wire);
+            pipeline_finish(&conn->pipeline);
         } else if (conn->state == CONN_HTTP1) {
             http1_finish(conn->http1);
         }

@@ -36,13 +36,15 @@ size_t message_size(const uint8_t *prefix)
 /* False: the call has failed. */
 static bool is_allowed(struct wire_call *call, size_t size)
 {
+    size_t max =
+        call->is_wide ? STREAM_WINDOW - GRPC_PREFIX : call->wire->limits.message_bytes;
     char text[128];
 
-    if (size <= call->wire->limits.message_bytes) {
+    if (size <= max) {
         return true;
     }
     snprintf(text, sizeof(text), "grpc: received message larger than max (%zu vs. %zu)",
-             size, call->wire->limits.message_bytes);
+             size, max);
     call->wire->memory->large_messages++;
     call_refuse(call, GRPC_RESOURCE_EXHAUSTED, text);
     return false;
@@ -113,7 +115,7 @@ size_t input_unregulated(const struct wire *wire)
 {
     size_t own = wire->client->received.own;
 
-    return own - u64_min(own, wire->granted + wire->client->waiting);
+    return own - u64_min(own, wire->client->granted + wire->client->waiting);
 }
 
 /* ---- grants ---- */
@@ -159,7 +161,7 @@ static void stop_waiting(struct wire_call *call)
 static size_t anonymous_held(const struct wire *wire)
 {
     const struct wire_call *overdraft = wire->memory->overdraft;
-    bool is_only = wire->granted == 0 && wire->client->waiting == STREAM_WINDOW;
+    bool is_only = wire->client->granted == 0 && wire->client->waiting == STREAM_WINDOW;
 
     return wire->memory->received.held -
            (is_only && overdraft != NULL ? overdraft->wire->client->received.own : 0);
@@ -182,8 +184,9 @@ static bool grant_first(struct wire *wire)
     size_t size = size_begun(call);
     bool fits = has_memory_for(wire, size);
 
-    if (wire->granted > 0 ? !fits || wire->granted + size > LIMIT_CONNECTION_INPUT
-                          : !fits && wire->memory->overdraft != NULL) {
+    if (wire->client->granted > 0
+            ? !fits || wire->client->granted + size > LIMIT_CONNECTION_INPUT
+            : !fits && wire->memory->overdraft != NULL) {
         return false;
     }
     if (!fits) {
@@ -191,7 +194,7 @@ static bool grant_first(struct wire *wire)
         wire->client->overdrawn = true;
     }
     stop_waiting(call);
-    wire->granted += size;
+    wire->client->granted += size;
     call->grant = size;
     input_count(wire, &call->partial, size);
     set_window(call, size + STREAM_WINDOW);
@@ -251,7 +254,8 @@ static bool make_room(struct wire_call *call, size_t size)
                      ? (input_unregulated(wire) + wire->client->waiting + begun) / 2
                      : input_unregulated(wire) + size;
 
-    if (!input_allows(wire, own)) {
+    /* A wide stream has one small message at a time. Its owner refuses the contents. */
+    if (!call->is_wide && !input_allows(wire, own)) {
         refuse_for_memory(call);
         return false;
     }
@@ -264,8 +268,8 @@ static void end_grant(struct wire_call *call)
 {
     struct wire *wire = call->wire;
 
-    CHECK(wire->granted >= call->grant);
-    wire->granted -= call->grant;
+    CHECK(wire->client->granted >= call->grant);
+    wire->client->granted -= call->grant;
     call->grant = 0;
     if (wire->memory->overdraft == call) {
         wire->memory->overdraft = NULL;
@@ -434,6 +438,13 @@ void wire_hold_long(struct wire_call *call)
         end_grant(call);
         wire_memory_grant(call->wire->memory);
     }
+}
+
+void wire_widen(struct wire_call *call)
+{
+    call->is_wide = true;
+    call->in.max = STREAM_WINDOW;
+    set_window(call, SERVER_CONNECTION_WINDOW);
 }
 
 void wire_pause(struct wire_call *call)

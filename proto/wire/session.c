@@ -22,7 +22,6 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 
-#define SERVER_CONNECTION_WINDOW (2 * 1024 * 1024)
 #define CLIENT_CONNECTION_WINDOW (16 * 1024 * 1024)
 #define CLIENT_STREAM_WINDOW     (4 * 1024 * 1024)
 #define CREDIT_PER_FRAME         4 /* of the budget, for HEADERS or DATA that we sent */

@@ -26,6 +26,8 @@
 #define GRPC_PREFIX                                                                      \
     5 /* bytes before each message: a flag, and the size in network order */
 
+#define SERVER_CONNECTION_WINDOW (2 * 1024 * 1024)
+
 /* Where output goes, during wire_collect. */
 struct collection {
     struct buf *out;
@@ -55,7 +57,6 @@ struct wire {
     struct list drained;   /* calls whose owner must be told */
     size_t n_calls;
     size_t n_spare;
-    size_t granted;                /* bytes of large messages being received or held */
     struct wire_memory *memory;    /* of limits, or own_memory */
     struct wire_memory own_memory; /* without a limit */
     struct wire_client *client;    /* of limits, or own_client */
@@ -99,11 +100,12 @@ struct wire_call {
     struct reply reply;     /* client */
 
     struct buf in;     /* a message that is not complete, with its prefix */
-    size_t grant;      /* bytes of wire->granted that are ours */
+    size_t grant;      /* bytes of client->granted that are ours */
     size_t partial;    /* bytes of client->partial that are ours */
     size_t owned;      /* of client->received: what the owner holds */
     size_t held;       /* bytes received and not yet given back to the stream's window */
     bool paused;       /* bytes received are held */
+    bool is_wide;      /* see wire_widen */
     bool announced;    /* the owner knows the call */
     bool secret;       /* in and out are overwritten when they are done with */
     bool deaf;         /* input is dropped: refused, failed, reset or over */

@@ -485,8 +485,8 @@ Test(hostile, announcing_large_messages_costs_no_memory)
     cr_assert_eq(raw_feed(raw), 0);
     raw_collect(raw);
 
-    cr_assert_leq(raw->wire->granted, LIMIT_CONNECTION_INPUT);
-    cr_assert_gt(raw->wire->granted, 0);
+    cr_assert_leq(raw->wire->client->granted, LIMIT_CONNECTION_INPUT);
+    cr_assert_gt(raw->wire->client->granted, 0);
     raw_close(raw);
 }
 
