@@ -128,6 +128,9 @@ func (c *Client) dial(ctx context.Context, m *member, grace time.Duration) {
 		if l.lane != laneRenewals { // a renewal never waits for the login of another connection
 			auth.logins = m.logins
 		}
+		if from, ok := c.source.(*contextSource); ok && l.lane == laneCalls {
+			l.pipeline = &pipeline{conn: conn, login: tokenLogin{from, auth}}
+		}
 		d.established++
 		c.attach(l, conn, grace)
 	}

@@ -116,7 +116,12 @@ func (c *Client) learn(source *member, reached *peer.Peer, listed *pb.MemberList
 
 // invoke calls a unary method, and never returns the response of an unrelated cluster.
 func (a *attempt) invoke(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error {
-	if err := a.link.invoke(ctx, method, req, res, opts...); err != nil {
+	return a.accept(res, a.link.invoke(ctx, method, req, res, opts...))
+}
+
+// accept examines the outcome of a call.
+func (a *attempt) accept(res any, err error) error {
+	if err != nil {
 		return err
 	}
 	a.client.keyRefused.Store(nil)

@@ -9,7 +9,12 @@ import (
 	"google.golang.org/grpc"
 )
 
-const rangeMethod = "/etcdserverpb.KV/Range"
+const (
+	rangeMethod  = "/etcdserverpb.KV/Range"
+	putMethod    = "/etcdserverpb.KV/Put"
+	deleteMethod = "/etcdserverpb.KV/DeleteRange"
+	txnMethod    = "/etcdserverpb.KV/Txn"
+)
 
 // kv is the gRPC client below a clientv3.KV.
 type kv struct {
@@ -24,22 +29,22 @@ func (c *Client) newKV(fence *Lock) clientv3.KV {
 
 func (k *kv) Range(ctx context.Context, req *pb.RangeRequest, opts ...grpc.CallOption) (*pb.RangeResponse, error) {
 	res := new(pb.RangeResponse)
-	return res, k.client.read(ctx, rangeMethod, req, res, opts...)
+	return res, k.client.read(ctx, req, res, opts...)
 }
 
 func (k *kv) Put(ctx context.Context, req *pb.PutRequest, opts ...grpc.CallOption) (*pb.PutResponse, error) {
 	res := new(pb.PutResponse)
-	return res, k.write(ctx, "/etcdserverpb.KV/Put", req, res, opts)
+	return res, k.write(ctx, putMethod, req, res, opts)
 }
 
 func (k *kv) DeleteRange(ctx context.Context, req *pb.DeleteRangeRequest, opts ...grpc.CallOption) (*pb.DeleteRangeResponse, error) {
 	res := new(pb.DeleteRangeResponse)
-	return res, k.write(ctx, "/etcdserverpb.KV/DeleteRange", req, res, opts)
+	return res, k.write(ctx, deleteMethod, req, res, opts)
 }
 
 func (k *kv) Txn(ctx context.Context, req *pb.TxnRequest, opts ...grpc.CallOption) (*pb.TxnResponse, error) {
 	res := new(pb.TxnResponse)
-	return res, k.write(ctx, "/etcdserverpb.KV/Txn", req, res, opts)
+	return res, k.write(ctx, txnMethod, req, res, opts)
 }
 
 func (k *kv) write(ctx context.Context, method string, req, res any, opts []grpc.CallOption) error {

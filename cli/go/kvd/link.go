@@ -45,6 +45,7 @@ type link struct {
 
 	dialed    chan struct{} // closed when conn or dialErr is set, under Client.mu
 	conn      *grpc.ClientConn
+	pipeline  *pipeline // nil unless key calls may share a stream
 	dialErr   error
 	close     context.CancelFunc
 	closed    context.Context           // ends after the connection, so that the member sees no cancellation

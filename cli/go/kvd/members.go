@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,10 +19,11 @@ const avoidTime = 10 * time.Second
 
 type member struct {
 	endpoint  string
-	id        uint64    // of the member that last answered here; 0: not recognized yet
-	greeted   time.Time // when it last showed that it belongs to the cluster
-	requestID string    // from that time; empty if the member does not support request IDs
-	links     []*link   // that are not retired
+	id        uint64      // of the member that last answered here; 0: not recognized yet
+	greeted   time.Time   // when it last showed that it belongs to the cluster
+	isDirect  atomic.Bool // the endpoint is a client URL of that member alone, and so no proxy
+	requestID string      // from that time; empty if the member does not support request IDs
+	links     []*link     // that are not retired
 	dialing   dialing
 	logins    *logins
 	chosen    int           // the number of its last turn
@@ -171,6 +173,7 @@ func (ms *members) prune(configured []string) (gone []*member) {
 // learn replaces the discovered members with the voters that source has listed.
 func (ms *members) learn(configured []string, source *member, tls bool, listed *pb.MemberListResponse) {
 	source.id = listed.GetHeader().GetMemberId()
+	source.isDirect.Store(slices.Equal(advertisers(listed, source.endpoint), []uint64{source.id}))
 	ms.discovered = nil
 	for _, entry := range listed.Members {
 		if entry.IsLearner || slices.ContainsFunc(configured, func(endpoint string) bool {
@@ -198,6 +201,16 @@ func advertises(listed *pb.MemberListResponse, endpoint string) bool {
 		return !entry.IsLearner && slices.ContainsFunc(entry.ClientURLs,
 			func(one string) bool { return address(one) == address(endpoint) })
 	})
+}
+
+// advertisers returns the IDs of the members that have the endpoint as a client URL.
+func advertisers(listed *pb.MemberListResponse, endpoint string) (ids []uint64) {
+	for _, entry := range listed.Members {
+		if slices.ContainsFunc(entry.ClientURLs, func(one string) bool { return address(one) == address(endpoint) }) {
+			ids = append(ids, entry.ID)
+		}
+	}
+	return ids
 }
 
 // recognize reports whether this is the first cluster, the same one or its successor. A restore

@@ -69,7 +69,7 @@ func (l *Lock) checkKey(ctx context.Context) (*mvccpb.KeyValue, error) {
 }
 
 func (l *Lock) checkFence(ctx context.Context) {
-	err := l.ask(ctx, "/etcdserverpb.KV/Txn", &pb.TxnRequest{}, &pb.TxnResponse{},
+	err := l.ask(ctx, txnMethod, &pb.TxnRequest{}, &pb.TxnResponse{},
 		grpc.PerRPCCredentials(headers{"kvd-fence": l.fence()}))
 	waits := false
 	if isReadOnly(err) { // such a cluster rejects every fence, but keeps its locks

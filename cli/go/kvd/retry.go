@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 )
@@ -203,9 +204,9 @@ func (c *Client) awaitsKey(a *attempt) bool {
 	return c.members.clusterID != 0 && (first == nil || a.began.Sub(*first) < newKeyPatience)
 }
 
-// read calls a method that is safe to repeat.
-func (c *Client) read(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error {
+// read calls Range, which is safe to repeat.
+func (c *Client) read(ctx context.Context, req *pb.RangeRequest, res *pb.RangeResponse, opts ...grpc.CallOption) error {
 	return c.retry(ctx, laneCalls, anyPatience, func(a *attempt) error {
-		return a.invoke(a.ctx, method, req, res, opts...)
+		return a.invokeKey(a.ctx, &keyCall{method: rangeMethod, req: req, res: res, opts: opts})
 	})
 }

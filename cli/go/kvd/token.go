@@ -15,19 +15,43 @@ import (
 // authToken has no text while authentication is disabled.
 type authToken struct{ user, text string }
 
+// String accepts nil.
+func (t *authToken) String() string {
+	if t == nil {
+		return ""
+	}
+	return t.text
+}
+
 type tokenLogin struct {
 	source *contextSource
 	auth   *memberAuth
 }
 
-// authorize returns a nil token if the context has no user.
-func (l tokenLogin) authorize(ctx context.Context, again bool) (context.Context, *authToken, error) {
+// current returns false if a login is due, and a nil token if the context has no user.
+func (l tokenLogin) current() (*authToken, bool) {
 	user, token := l.source.current.Load().User, l.source.token.Load()
 	if user == "" {
+		return nil, true
+	}
+	return token, token != nil && token.user == user
+}
+
+// note discards a token that the member has rejected, so that the next attempt logs in.
+func (l tokenLogin) note(token *authToken, err error) {
+	if err != nil && token != nil && needsLogin(err) {
+		l.source.token.CompareAndSwap(token, nil)
+	}
+}
+
+// authorize returns a nil token if the context has no user.
+func (l tokenLogin) authorize(ctx context.Context, again bool) (context.Context, *authToken, error) {
+	token, ok := l.current()
+	if ok && token == nil {
 		return ctx, nil, nil
 	}
-	if again || token == nil || token.user != user {
-		token = &authToken{user: user}
+	if again || !ok {
+		token = &authToken{user: l.source.current.Load().User}
 		if res, err := l.auth.Authenticate(ctx, "", ""); err == nil {
 			token.text = res.Token
 		} else if !errors.Is(err, rpctypes.ErrAuthNotEnabled) {
@@ -48,13 +72,15 @@ func (l tokenLogin) unary(ctx context.Context, method string, req, res any, conn
 			return err
 		}
 	}
-	if err = invoke(ctx, method, req, res, conn, opts...); err != nil && token != nil && needsLogin(err) {
-		l.source.token.CompareAndSwap(token, nil) // for the next attempt
-	}
+	err = invoke(ctx, method, req, res, conn, opts...)
+	l.note(token, err)
 	return err
 }
 
 func (l tokenLogin) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if method == pipelineMethod { // its items have the tokens
+		return open(ctx, desc, conn, method, opts...)
+	}
 	ctx, _, err := l.authorize(ctx, true)
 	if err != nil {
 		return nil, err

@@ -216,7 +216,7 @@ func (c *Client) readPages(ctx context.Context, key, end []byte) (map[string][]b
 	var first *pb.ResponseHeader
 	for {
 		var page pb.RangeResponse
-		err := c.read(ctx, rangeMethod, &req, &page)
+		err := c.read(ctx, &req, &page)
 		if err != nil && req.Limit > 1 && isTooLarge(err) {
 			req.Limit = max(req.Limit/8, 1)
 			continue

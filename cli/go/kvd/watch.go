@@ -22,7 +22,7 @@ func (c *Client) Watch(ctx context.Context, key string, opts ...clientv3.OpOptio
 	var now pb.RangeResponse
 	request, err := watchRequest(clientv3.OpGet(key, opts...))
 	if err == nil {
-		err = rpctypes.Error(c.read(ctx, rangeMethod, &pb.RangeRequest{Key: request.Key, CountOnly: true}, &now))
+		err = rpctypes.Error(c.read(ctx, &pb.RangeRequest{Key: request.Key, CountOnly: true}, &now))
 	}
 	cu := c.newCursor(request, now.Header)
 	var pending []*mvccpb.Event

@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/peer"
 )
 
 // headers is the metadata of exactly one call. Metadata in a context would also be sent with the
@@ -42,16 +40,11 @@ func (c *Client) write(ctx context.Context, method, fence string, req, res any, 
 			id = base + "." + rand.Text()
 		}
 		callCtx := a.unlimited // without an ID there is no second attempt
-		sent := headers{}
 		if id != "" {
-			callCtx, sent["kvd-request-id"] = a.ctx, id
+			callCtx = a.ctx
 		}
-		if fence != "" {
-			sent["kvd-fence"] = fence
-		}
-		var reached peer.Peer // stays empty if the request was not sent
-		err = a.invoke(callCtx, method, req, res,
-			append(slices.Clip(opts), grpc.Peer(&reached), grpc.PerRPCCredentials(sent))...)
+		call := keyCall{method: method, req: req, res: res, opts: opts, isWrite: true, requestID: id, fence: fence}
+		err = a.invokeKey(callCtx, &call)
 		if err == nil {
 			return nil
 		}
@@ -60,7 +53,7 @@ func (c *Client) write(ctx context.Context, method, fence string, req, res any, 
 			applied = true
 		case k == kindTooLarge && c.etcd != nil: // only an etcd client limits the size of a response
 			inDoubt = true
-		case k == kindInterrupted && reached.Addr != nil:
+		case k == kindInterrupted && call.sent:
 			inDoubt = true
 			if id == "" {
 				if !hasEnded(a.unlimited) {
