@@ -238,6 +238,7 @@ class SlowTransfers(OneMember):
 class RateLimit(OneMember):
     options = {**packages.UNDISCOVERABLE, "--rate-limit": str(RATE_LIMIT)}
     login: dict[str, str] = {}
+    own_calls = 0  # of NewRequestID
 
     @contextlib.contextmanager
     def only_urgent_calls(self) -> Iterator[None]:
@@ -246,6 +247,7 @@ class RateLimit(OneMember):
         def overdraw() -> None:
             with contextlib.suppress(Refused):
                 for _ in range(10 * RATE_LIMIT):
+                    self.own_calls += 1
                     self.api.call("kvd.v1.History/NewRequestID", timeout=SECONDS)
 
         def keep_overdrawn() -> None:
@@ -269,6 +271,19 @@ class RateLimit(OneMember):
                 network.break_connections()
             self.assertFalse(holder("lost", lock="a", timeout=TTL + 1), "the lock was lost")
             holder("unlock", lock="a")
+
+    def test_a_rejected_write_does_not_keep_the_limit_exceeded(self) -> None:
+        """Its retries must make no urgent calls, or many writers would never be admitted again."""
+        def calls(method: str) -> float:
+            return sum(float(line.split()[-1])
+                       for line in self.members[0].page("/metrics").splitlines()
+                       if line.startswith("grpc_server_started_total") and f'"{method}"' in line)
+
+        writer = self.connected(**self.login)
+        before = calls("NewRequestID")
+        with self.only_urgent_calls(), self.assertRaises(Failed):
+            writer("put", "key", value="v", timeout=2)
+        self.assertLessEqual(calls("NewRequestID") - before - self.own_calls, 2)
 
 
 class RateLimitWithPassword(RateLimit):

@@ -35,7 +35,10 @@ var (
 )
 
 // greet returns the base for request IDs. It skips the calls if the member was greeted after since.
-// The request ID is fetched first: only the cluster that issued it applies it.
+//
+// A rate limit admits the other two calls beyond the limit, so the member list comes first: rejected
+// greetings would otherwise keep the limit exceeded. The timelines come last, and identify the cluster
+// that issued the request ID. No other cluster applies it.
 func (a *attempt) greet(since time.Time) (string, error) {
 	c, m := a.client, a.member
 	if requestID, ok := c.greetedAfter(m, since); ok {
@@ -59,9 +62,9 @@ func (a *attempt) greet(since time.Time) (string, error) {
 	var listed pb.MemberListResponse
 	var history timelinesResponse
 	var reached peer.Peer
-	err := a.link.invoke(ctx, newRequestID, &emptypb.Empty{}, &id)
+	err := a.link.invoke(ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
 	if err == nil || unsupported(err) {
-		err = a.link.invoke(ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
+		err = a.link.invoke(ctx, newRequestID, &emptypb.Empty{}, &id)
 	}
 	if err == nil || unsupported(err) {
 		err = a.link.invoke(ctx, listTimelines, &emptypb.Empty{}, &history)

@@ -134,11 +134,13 @@ class Attempt:
                     await self._greet()
 
     async def _greet(self) -> None:
-        """The request ID is fetched first: only the cluster that issued it applies it."""
+        """A rate limit admits the other two calls beyond the limit, so the member list comes
+        first: rejected greetings would otherwise keep the limit exceeded. The timelines come last,
+        and identify the cluster that issued the request ID. No other cluster applies it."""
         began, member = now(), self.member
-        request_id = (await self.optional_call("/kvd.v1.History/NewRequestID")).text(1)
-        member.diagnosis = ""
         listed = await self.optional_call(_MEMBER_LIST, _LINEARIZABLE)
+        member.diagnosis = ""
+        request_id = (await self.optional_call("/kvd.v1.History/NewRequestID")).text(1)
         history = await self.optional_call(LIST_TIMELINES)
         member.replaced = self.members.is_replaced(history)
         if member.replaced:
