@@ -61,6 +61,7 @@ type Client struct {
 
 	grants, tries, checks, releases gate
 	renewals                        [64]gate                  // by the bit length of the TTL: short leases cannot wait for long ones
+	renewed                         atomic.Uint64             // successful renewals
 	acquiring                       atomic.Int32              // calls of Lock in progress
 	keyRefused                      atomic.Pointer[time.Time] // when it first was, since a call was served
 	resting                         resting

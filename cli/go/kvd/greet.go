@@ -1,7 +1,6 @@
 package kvd
 
-// Before a member is used, a greeting confirms that it has a quorum and belongs to the cluster. A
-// probe does the same for each connection with calls that have no timeout.
+// Before a member is used, a greeting confirms that it has a quorum and belongs to the cluster.
 
 import (
 	"cmp"
@@ -19,7 +18,6 @@ import (
 
 const (
 	greetingAge   = 5 * time.Second // for which a greeting, and its request ID, are used
-	probePause    = 2 * time.Second
 	memberList    = "/etcdserverpb.Cluster/MemberList"
 	newRequestID  = "/kvd.v1.History/NewRequestID"
 	listTimelines = "/kvd.v1.History/ListTimelines"
@@ -111,7 +109,6 @@ func (c *Client) greetedAfter(m *member, since time.Time) (requestID string, ok 
 func (c *Client) learn(source *member, reached *peer.Peer, listed *pb.MemberListResponse) {
 	tls := reached.AuthInfo != nil && reached.AuthInfo.AuthType() == "tls"
 	c.members.learn(c.endpoints(), source, tls, listed)
-	c.upkeep.listed = time.Now()
 	for _, m := range c.members.prune(c.endpoints()) {
 		m.disconnect()
 	}
@@ -156,63 +153,4 @@ func (c *Client) history() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.members.history
-}
-
-// listMembers is a linearizable read, which fails where a wait would hang: on a member that is
-// paused, isolated or not applying entries, and on a connection that is dead.
-func (a *attempt) listMembers() error {
-	var listed pb.MemberListResponse
-	var reached peer.Peer
-	err := a.invoke(a.ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
-	if err == nil {
-		a.client.mu.Lock()
-		defer a.client.mu.Unlock()
-		a.client.learn(a.member, &reached, &listed)
-	}
-	return err
-}
-
-// probe ends the turn unless its member serves a read on this connection.
-func (c *Client) probe(t *turn, l *link) {
-	a := &attempt{client: c, turn: t, link: l, unlimited: c.open}
-	if err := a.run(defaultPatience, (*attempt).listMembers); err != nil && ofMember(err) && c.open.Err() == nil {
-		c.leave(t, err)
-	}
-}
-
-// keepProbing runs while it is not the only user of the connection.
-func (c *Client) keepProbing(l *link) {
-	defer c.release(l)
-	for sleep(c.open, probePause) {
-		c.mu.Lock()
-		if l.isIdle() {
-			l.dismiss()
-		}
-		retired, connected, t := l.retired, l.conn != nil, c.current
-		c.mu.Unlock()
-		if retired {
-			return
-		}
-		if connected && t != nil && t.member == l.member {
-			c.probe(t, l)
-		}
-	}
-}
-
-// suspect probes a connection on which the deadline of a caller has passed. That alone is no reason
-// to move the renewals and waits, because the deadline may have been short.
-func (c *Client) suspect(t *turn, l *link) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if l.retired || l.suspected {
-		return
-	}
-	l.users, l.suspected = l.users+1, true
-	go func() {
-		defer c.release(l)
-		c.probe(t, l)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		l.suspected = false
-	}()
 }

@@ -27,17 +27,18 @@ func (l *Lock) follow(ctx context.Context, keys span, check func(context.Context
 }
 
 func (l *Lock) followNow(ctx context.Context, keys span, check func(context.Context)) {
-	changes := l.client.subscribe(keys, nil)
-	defer changes.close()
-	for changes.await(ctx) {
-		check(ctx)
-	}
+	l.client.subscribe(keys, nil).each(ctx, check)
 }
 
 // monitor runs while the lock is held. The key alone does not show that a hold is granted, but the
 // fence costs a Raft entry. So it is checked only in a new history, or if the key cannot be read.
 func (l *Lock) monitor() {
-	l.follow(l.held, span{key: l.key}, func(ctx context.Context) {
+	if !sleep(l.held, watchPause) {
+		return
+	}
+	changes := l.client.subscribe(span{key: l.key}, nil)
+	changes.relax()
+	changes.each(l.held, func(ctx context.Context) {
 		kv, err := l.checkKey(ctx) // this read may be the first to notice a restore
 		if history := l.client.history(); err != nil || kv != nil && history != l.history {
 			l.checkFence(ctx)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 
 const (
 	upkeepPause = 500 * time.Millisecond
-	listAge     = 3 * time.Second // after which the member list is read again
+	listAge     = 3 * time.Second // before which the member list is not read again
 )
 
 // background lets the member delay a renewal, so that it shares a sync with others.
@@ -27,7 +28,6 @@ var background = grpc.PerRPCCredentials(headers{"kvd-background": "true"})
 type upkeep struct {
 	leases   int
 	running  bool
-	listed   time.Time
 	loginDue time.Time // zero: the token of the etcd client is not known yet
 }
 
@@ -42,6 +42,7 @@ func (s *Session) keepAlive(sent instant) {
 	for err == nil && c.resting.wait(ctx, sent.Time, s.ttl/3) {
 		if sent, err = s.renew(ctx, sent.Add(s.validity())); err == nil {
 			s.extend(sent)
+			c.renewed.Add(1)
 		}
 	}
 	if c.open.Err() != nil {
@@ -121,18 +122,16 @@ func (c *Client) countLeases(n int) {
 
 // keepUp ignores rejections, because the renewals report those that matter.
 func (c *Client) keepUp() {
+	probes := newIdleProbes(time.Now(), c.renewed.Load())
 	for sleep(c.open, upkeepPause) {
 		c.mu.Lock()
 		u, now := &c.upkeep, time.Now()
 		u.running = u.leases > 0
 		running := u.running
 		login := running && c.source.hasPassword() && now.After(u.loginDue)
-		list := running && now.Sub(u.listed) > listAge
+		isProbed := c.current != nil && slices.ContainsFunc(c.current.links, func(l *link) bool { return l.lane.waits() })
 		if login {
 			u.loginDue = now.Add(anyPatience) // a rejected password is not repeated
-		}
-		if list {
-			u.listed = now
 		}
 		c.mu.Unlock()
 		if !running {
@@ -142,8 +141,10 @@ func (c *Client) keepUp() {
 		if login {
 			_ = c.retry(ctx, laneUpkeep, anyPatience, (*attempt).login)
 		}
-		if list {
-			_ = c.retry(ctx, laneUpkeep, anyPatience, (*attempt).listMembers)
+		if !isProbed && now.Sub(probes.last) >= listAge {
+			if list := probes.due(now, c.renewed.Load(), true); list != nil {
+				_ = c.retry(ctx, laneUpkeep, anyPatience, list)
+			}
 		}
 		cancel()
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -42,6 +43,9 @@ type watches struct {
 	unsent  []*watch
 	wake    chan struct{} // unsent has grown
 	running bool
+
+	link    atomic.Pointer[link] // of the stream; nil: there is none
+	waiting atomic.Int32         // subscriptions, except those that only monitor a held lock
 }
 
 type subscription struct {
@@ -50,6 +54,7 @@ type subscription struct {
 	changed chan struct{}
 	matters func(*mvccpb.Event) bool // nil: every event does
 	last    time.Time                // when await last returned
+	relaxed bool
 }
 
 func notify(c chan struct{}) {
@@ -70,6 +75,7 @@ func (w *watch) notify(events ...*mvccpb.Event) {
 
 func (c *Client) subscribe(keys span, matters func(*mvccpb.Event) bool) *subscription {
 	ws := &c.watches
+	ws.waiting.Add(1)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.bySpan[keys]
@@ -103,7 +109,24 @@ func (s *subscription) await(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// each calls check after every change, and closes the subscription when ctx ends.
+func (s *subscription) each(ctx context.Context, check func(context.Context)) {
+	defer s.close()
+	for s.await(ctx) {
+		check(ctx)
+	}
+}
+
+// relax says that nobody waits for the changes, so that the stream needs fewer probes.
+func (s *subscription) relax() {
+	if !s.relaxed {
+		s.relaxed = true
+		s.all.waiting.Add(-1)
+	}
+}
+
 func (s *subscription) close() {
+	s.relax()
 	ws, w := s.all, s.watch
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -140,6 +163,8 @@ func (ws *watches) isUsed() bool {
 
 // stream creates all watches on one member. It returns nil when it has been unused for a while.
 func (ws *watches) stream(a *attempt) error {
+	ws.link.Store(a.link)
+	defer ws.link.Store(nil)
 	ws.mu.Lock()
 	ws.unsent = slices.Collect(maps.Values(ws.byID))
 	for _, w := range ws.unsent {
