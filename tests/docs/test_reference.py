@@ -11,7 +11,7 @@ import tempfile
 import unittest
 from xml.etree import ElementTree
 
-from tests.bench.chart import COSTS, RATES
+from tests.bench.chart import ROWS
 from tests.harness import ROOT, report
 from tests.harness.error_page import retry_classes
 from tests.runner import suites
@@ -219,11 +219,13 @@ class Chart(unittest.TestCase):
     """tests/bench/chart.py, on five rounds in which kvd is between the other systems."""
 
     def setUp(self) -> None:
+        factors = {"oxia": 0.5, "zookeeper": 2, "etcd": 0, "kvd/clientv3": 0.75, "kvd/connect": 1}
         self.lines = [
             {"system": system, "workload": row.workload,
              "figures": {row.figure: value * factor / row.scale}}
-            for value in (9000, 1234, 100, 2000, 500) for row in RATES + COSTS
-            for system, factor in (("zookeeper", 2), ("etcd", 0), ("kvd", 1))]
+            for value in (9000, 1236, 100, 2000, 500) for row in ROWS
+            for system, factor in factors.items() if system not in row.without]
+        self.printed: list[str] = []
 
     def figures(self) -> list[str] | None:
         """The numbers in the chart, which replaces an older one. None if there is no chart."""
@@ -232,15 +234,37 @@ class Chart(unittest.TestCase):
             for path in (results, chart):
                 with open(path, "w", encoding="ascii") as file:
                     file.writelines(json.dumps(line) + "\n" for line in self.lines)
-            subprocess.run([os.path.join(ROOT, "tests/bench/chart.py"), results, chart],
-                           capture_output=True, check=True, timeout=60)
+            self.printed = subprocess.run(
+                [os.path.join(ROOT, "tests/bench/chart.py"), results, chart],
+                capture_output=True, encoding="utf-8", check=True, timeout=60).stdout.splitlines()
             if not os.path.exists(chart):
                 return None
             return [text for text in ElementTree.parse(chart).getroot().itertext()
                     if re.fullmatch(r"[\d,]+", text)]
 
     def test_bars_are_the_medians_of_all_systems(self) -> None:
-        self.assertEqual(self.figures(), ["1,230", "0", "2,470"] * len(RATES + COSTS))
+        bars = {"kvd/connect": "1,240", "kvd/clientv3": "927", "etcd": "0", "zookeeper": "2,470",
+                "oxia": "618"}
+        self.assertEqual(self.figures(), [bar for row in ROWS for system, bar in bars.items()
+                                          if system not in row.without])
+
+    def test_the_table_marks_losses_against_the_best_peer(self) -> None:
+        self.lines = [line for line in self.lines if line["system"] != "etcd"]
+        self.figures()
+        ratios = {cells[1].strip(): cells[-2].strip() for line in self.printed
+                  if len(cells := line.split("|")) > 2}
+        self.assertEqual(ratios["Puts, 1 client"], "**0.50**")
+        self.assertEqual(ratios["Server CPU time per put, µs"], "**2.00**")
+        self.assertEqual(ratios["1,000 idle locks, % of a core"], "0.50")
+
+    def test_targets_are_lower_bounds_for_rates_and_upper_bounds_for_costs(self) -> None:
+        self.lines = [line for line in self.lines if line["system"] != "oxia"]
+        self.figures()
+        for expected in ("shared put 64 against kvd/clientv3, at least 1.25: 1.333, met",
+                         "put 1 against zookeeper, at least 1.0: 0.500, missed",
+                         "idle holders against zookeeper, at most 1.5: 0.500, met",
+                         "shared put 256 against oxia, at least 1.1: not measured"):
+            self.assertIn("  " + expected, self.printed)
 
     def test_an_interrupted_run_has_no_chart(self) -> None:
         self.lines.pop()

@@ -13,7 +13,7 @@ import (
 // usage has the counters of a cluster's members together, except where noted.
 type usage struct {
 	serverUs, compilerUs, diskBytes float64
-	clientUs                        float64 // of this process
+	clientUs                        float64 // of the load generator
 	packets                         float64 // of the loopback interface
 	residentMiB                     float64 // of the largest member, without mapped files
 }
@@ -33,8 +33,8 @@ func cpuMicroseconds(pid int) float64 {
 	return float64(used.Nano()) / 1000
 }
 
-func (c *cluster) usage() usage {
-	u := usage{clientUs: cpuMicroseconds(os.Getpid()), packets: field("/proc/net/dev", " lo:", 1)}
+func (c *cluster) usage(clientPid int) usage {
+	u := usage{clientUs: cpuMicroseconds(clientPid), packets: field("/proc/net/dev", " lo:", 1)}
 	for _, m := range c.members {
 		proc := fmt.Sprint("/proc/", m.process.Process.Pid)
 		u.serverUs += cpuMicroseconds(m.process.Process.Pid)

@@ -77,13 +77,13 @@ func (zooKeeper) leads(address string) bool {
 
 func (zooKeeper) dial(address string) client {
 	syncSent := make(chan struct{}, 1)
-	dialer := func(network, address string, timeout time.Duration) (net.Conn, error) {
-		socket, err := net.DialTimeout(network, address, timeout)
+	dialer := func(network, address string, _ time.Duration) (net.Conn, error) {
+		socket, err := net.DialTimeout(network, address, sessionTTL) // 1 s is too short under load
 		return zooSocket{socket, syncSent}, err
 	}
 	connection, _, err := zk.Connect([]string{address}, sessionTTL, zk.WithDialer(dialer),
 		zk.WithLogger(log.New(io.Discard, "", 0)),
-		zk.WithMaxConnBufferSize(32<<10), zk.WithMaxBufferSize(32<<10)) // instead of 3 MiB per client
+		zk.WithMaxConnBufferSize(48<<10), zk.WithMaxBufferSize(48<<10)) // instead of 3 MiB per client
 	check(err)
 	return zooClient{connection, syncSent}
 }
@@ -93,6 +93,15 @@ func (c zooClient) put(key string) error {
 	if errors.Is(err, zk.ErrNoNode) {
 		_, err = c.Create("/"+key, []byte(value), 0, zk.WorldACL(zk.PermAll))
 	}
+	return err
+}
+
+func (c zooClient) putAll(keys []string) error {
+	operations, data := make([]any, len(keys)), []byte(value)
+	for i, key := range keys {
+		operations[i] = &zk.SetDataRequest{Path: "/" + key, Data: data, Version: -1}
+	}
+	_, err := c.Multi(operations...)
 	return err
 }
 
