@@ -16,8 +16,9 @@ const (
 )
 
 // holdLocks spreads the sessions over several renewal intervals. Releasing fails for a lost lock.
-func holdLocks(clients []client) (release func()) {
-	unlocks, start := make([]func() error, holders), time.Now()
+func holdLocks(c column) (release func()) {
+	clients, unlocks := c.cluster.connect(holders, c.dial), make([]func() error, holders)
+	start := time.Now()
 	parallel(holders, func(i int) {
 		time.Sleep(time.Until(start.Add(sessionTTL * time.Duration(i) / holders)))
 		unlocks[i] = must(clients[i].mutex(fmt.Sprint("held", i))())
@@ -30,12 +31,10 @@ func holdLocks(clients []client) (release func()) {
 
 // holdTogether reports costs per second, for columns with different clusters.
 func holdTogether(columns []column) {
-	clients, releases := make([][]client, len(columns)), make([]func(), len(columns))
-	for i, c := range columns {
+	for _, c := range columns {
 		log.Printf("%s, %s", holdersName, c.name)
-		clients[i] = c.cluster.connect(holders, c.dial)
+		defer holdLocks(c)()
 	}
-	parallel(len(columns), func(i int) { releases[i] = holdLocks(clients[i]) })
 	time.Sleep(renewalInterval)
 	for range *rounds {
 		parallel(len(columns), func(i int) {
@@ -47,9 +46,6 @@ func holdTogether(columns []column) {
 			delete(result, "packets")
 			report(c.name, holdersName, result)
 		})
-	}
-	for _, release := range releases {
-		release()
 	}
 }
 

@@ -83,6 +83,9 @@ func (w rate) step(c client) func() error {
 }
 
 func (w rate) start(c column) load {
+	if c.isOxia() {
+		return startOxiaLoad(c.cluster, w)
+	}
 	clients, steps := c.cluster.connect(w.clients, c.dial), make([]func() error, w.callers)
 	parallel(w.callers, func(i int) { steps[i] = w.step(clients[i%w.clients]) })
 	var starting, running sync.WaitGroup

@@ -54,7 +54,7 @@ func (s zooKeeper) command(c *cluster, index int) *exec.Cmd {
 	m := c.members[index]
 	settings := fmt.Sprintf(zooSettings, host, m.clientPort, m.directory)
 	for i, peer := range c.members {
-		settings += fmt.Sprintf("server.%d=%s:%d\n", i+1, address(peer.peerPort), peer.electionPort)
+		settings += fmt.Sprintf("server.%d=%s:%d\n", i+1, address(peer.peerPort), peer.extraPort)
 	}
 	hosts := "127.0.0.1 localhost " + must(os.Hostname()) // a DNS lookup could delay an election
 	files := map[string]string{"zoo.cfg": settings, "myid": fmt.Sprint(index + 1), "hosts": hosts}
