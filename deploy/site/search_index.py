@@ -17,7 +17,8 @@ HERE = Path(__file__).resolve().parent
 LUNR = Path("/usr/share/javascript/lunr/lunr.js")
 QUESTIONS = "questions.html"
 # Internals and history would crowd out the answers. A question finds the section that it links to.
-UNSEARCHED = ("adr/", "changelog/", "source/", "architecture.", "contributing.", QUESTIONS)
+UNSEARCHED = ("adr/", "changelog/", "internals/", "source/", "architecture.", "contributing.",
+              QUESTIONS)
 HEADING = re.compile(r'<h([1-6]) id="([^"]*)">(.*?)<a class="headerlink".*?</h\1>')
 
 # Material 8 reads its index from __search. Material 9 loads search_index.js if it runs from a file.

@@ -397,10 +397,20 @@ class Names(unittest.TestCase):
                           not glob.glob(os.path.join(ROOT, name))], [])
 
     def test_each_named_function_exists(self):
-        text = page("docs/architecture.md") + page("docs/contributing.md")
+        text = "".join(page("docs/%s.md" % name) for name in (
+            "architecture", "contributing", "internals/durability", "internals/formats"))
         functions = re.findall(r"`([a-z0-9_]+\()\)`", text)
         self.assertGreater(len(functions), 20)
         self.assertEqual(sorted(set(functions) - sources() - {"module_verb("}), [])
+
+    def test_each_cited_invariant_exists(self):
+        an_id = r"\b[A-Z]\d+\b"
+        lines = [line for path in glob.glob("docs/*/*.md", root_dir=ROOT)
+                 for line in re.findall(r"(?m)^\[?Invariants?[]:].*", page(path))]
+        cited = set(re.findall(an_id, " ".join(lines)))
+        self.assertGreater(len(cited), 30)
+        listed = re.findall(r"(?m)^\|\W*(%s)" % an_id, page("docs/internals/invariants.md"))
+        self.assertEqual(sorted(cited - set(listed)), [])
 
 
 if __name__ == "__main__":
