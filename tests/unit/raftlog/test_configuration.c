@@ -85,6 +85,41 @@ Test(configuration, a_change_waits_for_the_previous_one)
     cr_assert_eq(change(RAFTLOG_ADD_LEARNER, 5), 0);
 }
 
+Test(configuration, a_change_waits_for_a_commit_in_the_leaders_term)
+{
+    uint64_t first;
+    uint64_t next;
+
+    open_with_first("settled", 3);
+    first = rig_elect(&rig);
+    next = first % 3 + 1;
+    cr_assert_eq(raftlog_transfer(rig.members[first].log, next), 0);
+    for (int ms = 0; ms < 100 && rig_status(&rig, next).role != RAFTLOG_LEADER; ms++) {
+        rig_run(&rig, 1);
+    }
+    cr_assert_leq(known_to(next)->index, rig_status(&rig, next).commit_index);
+
+    cr_assert_eq(raftlog_change(rig.members[next].log, RAFTLOG_ADD_LEARNER, 4), ERR_BUSY);
+    rig_run(&rig, 10);
+    cr_assert_eq(raftlog_change(rig.members[next].log, RAFTLOG_ADD_LEARNER, 4), 0);
+}
+
+Test(configuration, a_member_stops_if_libraft_counts_other_voters)
+{
+    uint64_t leader;
+    struct rig_member *follower;
+
+    open_with_first("differs", 3);
+    leader = rig_elect(&rig);
+    follower = &rig.members[leader % 3 + 1];
+    cr_assert_str_empty(follower->fatal);
+
+    follower->log->raft.configuration.servers[leader - 1].role = RAFT_STANDBY;
+    rig_run(&rig, 2 * (uint64_t)RIG_HEARTBEAT_MS);
+
+    cr_assert_not_null(strstr(follower->fatal, "libraft's configuration differs"));
+}
+
 Test(configuration, invalid_changes_are_rejected)
 {
     uint64_t leader;

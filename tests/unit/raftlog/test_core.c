@@ -409,3 +409,96 @@ Test(core, an_entry_of_an_older_term_is_not_committed_by_counting)
     rig_turn(&rig.members[leader]);
     cr_assert_geq(rig_status(&rig, leader).commit_index, old);
 }
+
+/* ---- votes ---- */
+
+/* counted: answers to vote requests. noted: the recipient of the last granted vote. */
+static bool watch_votes(struct log_rig *group, uint64_t from, uint64_t to,
+                        const struct link_frame *frame)
+{
+    if (frame->type == LINK_REQUEST_VOTE_RESULT) {
+        group->counted++;
+        if (((const Kvd__Peer__RequestVoteResult *)frame->message)->vote_granted) {
+            group->noted = to;
+        }
+    }
+    return false;
+}
+
+static void ask_member_1_for_its_vote(uint64_t candidate, uint64_t term)
+{
+    Kvd__Peer__RequestVote request = KVD__PEER__REQUEST_VOTE__INIT;
+
+    request.term = term;
+    request.candidate_id = candidate;
+    request.last_log_index = 1;
+    request.last_log_term = 1;
+    rig.sees = watch_votes;
+    rig_receive(&rig, candidate, 1, LINK_REQUEST_VOTE, &request.base);
+    rig_run(&rig, 10);
+}
+
+Test(core, a_restarted_member_casts_no_second_vote_in_a_term)
+{
+    rig_open(&rig, "one-vote", 3);
+    ask_member_1_for_its_vote(2, 5);
+    cr_assert_eq(rig.noted, 2);
+    rig_stop(&rig, 1);
+    rig_start(&rig, 1);
+
+    ask_member_1_for_its_vote(3, 5);
+    cr_assert_eq(rig.counted, 2);
+    cr_assert_eq(rig.noted, 2);
+
+    ask_member_1_for_its_vote(3, 6);
+    cr_assert_eq(rig.noted, 3);
+}
+
+Test(core, a_vote_is_sent_only_when_it_is_durable)
+{
+    rig_open(&rig, "durable-vote", 3);
+    rig_run(&rig, 10);
+    rig.members[1].vote_ms = 50;
+
+    ask_member_1_for_its_vote(2, 5);
+    cr_assert_eq(rig.counted, 0);
+
+    rig_run(&rig, 50);
+    cr_assert_eq(rig.noted, 2);
+}
+
+/* Only the member in noted may ask for votes. counted: its requests. */
+static bool one_candidate(struct log_rig *group, uint64_t from, uint64_t to,
+                          const struct link_frame *frame)
+{
+    if (frame->type != LINK_REQUEST_VOTE) {
+        return true;
+    }
+    group->counted += from == group->noted;
+    return from == group->noted;
+}
+
+Test(core, a_member_that_lacks_a_committed_entry_is_not_elected)
+{
+    uint64_t leader;
+    uint64_t behind;
+    uint64_t index;
+
+    rig_open(&rig, "complete", 3);
+    leader = rig_elect(&rig);
+    behind = rig_other(&rig, leader);
+    rig_isolate(&rig, behind, true);
+    index = rig_propose(&rig, leader, "committed");
+    rig_run(&rig, 10);
+    cr_assert_eq(rig_status(&rig, leader).commit_index, index);
+    rig_stop(&rig, leader);
+    rig_isolate(&rig, behind, false);
+    rig.noted = behind;
+    rig.sees = one_candidate;
+
+    for (int ms = 0; ms < 5 * RIG_ELECTION_MS; ms++) {
+        rig_run(&rig, 1);
+        cr_assert_neq(rig_status(&rig, behind).role, RAFTLOG_LEADER);
+    }
+    cr_assert_geq(rig.counted, 4, "it must ask both members at least twice");
+}

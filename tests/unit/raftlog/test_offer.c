@@ -84,6 +84,52 @@ Test(offer, four_voters_get_no_offers)
     cr_assert_eq(rig.counted, 0);
 }
 
+Test(offer, an_entry_is_committed_only_when_both_have_synced_it)
+{
+    for (int is_leader = 0; is_leader < 2; is_leader++) {
+        struct rig_member *slow;
+        uint64_t commit;
+
+        if (is_leader) {
+            rig_close(&rig);
+        }
+        start("synced", 3, true);
+        commit = rig_status(&rig, follower).commit_index;
+        slow = &rig.members[is_leader ? leader : follower];
+        slow->disk_stopped = true;
+
+        cr_assert_not(commits_unheard());
+        cr_assert_eq(rig_status(&rig, follower).commit_index, commit);
+
+        slow->disk_stopped = false;
+        rig_run(&rig, 10);
+        cr_assert_eq(rig_status(&rig, follower).commit_index, commit + 1);
+    }
+}
+
+Test(offer, none_is_made_during_a_change_of_the_configuration)
+{
+    start("changing", 3, true);
+    cr_assert_eq(raftlog_change(rig.members[leader].log, RAFTLOG_REMOVE,
+                                rig_other(&rig, follower)),
+                 0);
+
+    cr_assert_not(commits_unheard());
+    cr_assert_eq(rig.counted, 0);
+}
+
+Test(offer, a_learner_gets_none)
+{
+    rig.n_first = 2;
+    start("learner", 3, true);
+    cr_assert_eq(raftlog_change(rig.members[leader].log, RAFTLOG_ADD_LEARNER, 3), 0);
+    rig_run(&rig, 300);
+    cr_assert_eq(rig.members[3].applied, rig.members[leader].applied);
+    follower = 3;
+
+    cr_assert_not(commits_unheard());
+}
+
 Test(offer, a_member_that_no_longer_asks_ignores_an_offer)
 {
     start("ignores", 3, true);

@@ -266,6 +266,41 @@ Test(propose, entries_that_were_replaced_leave_no_time_behind)
     cr_expect_leq(raftlog_cluster_ms(rig.members[follower].log), stamp + 20);
 }
 
+/* That leader's clock may have continued from an entry that the new leader lacks. */
+Test(propose, the_time_of_a_leader_without_an_entry_here_is_not_adopted)
+{
+    uint64_t first;
+    uint64_t second;
+    uint64_t third;
+    uint64_t stamp;
+
+    rig_open(&rig, "not-adopted", 3);
+    first = rig_elect(&rig);
+    second = rig_other(&rig, first);
+    third = rig_other(&rig, second);
+    rig_propose(&rig, first, "last");
+    rig_run(&rig, 10);
+    stamp = raftlog_cluster_ms(rig.members[third].log);
+    raftlog_rest(rig.members[first].log, RAFTLOG_REST_ENTRIES);
+    raftlog_rest(rig.members[third].log, RAFTLOG_REST_ENTRIES);
+    cr_assert_eq(raftlog_transfer(rig.members[first].log, second), 0);
+    rig_run(&rig, RIG_ELECTION_MS / 2);
+    cr_assert_eq(rig_status(&rig, third).leader, second);
+    cr_assert_gt(raftlog_leader_cluster_ms(rig.members[third].log), stamp + 200);
+
+    rig_stop(&rig, second);
+    rig_drop_frames(&rig);
+    raftlog_rest(rig.members[third].log, 0);
+    for (int ms = 0;
+         ms < 20 * RIG_ELECTION_MS && rig_status(&rig, third).role != RAFTLOG_LEADER;
+         ms++) {
+        rig_run(&rig, 1);
+    }
+
+    cr_assert_eq(rig_status(&rig, third).role, RAFTLOG_LEADER);
+    cr_assert_eq(raftlog_cluster_ms(rig.members[third].log), stamp);
+}
+
 Test(propose, elsewhere_cluster_time_is_that_of_the_last_entry_taken)
 {
     uint64_t leader;

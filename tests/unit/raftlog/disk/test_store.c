@@ -256,6 +256,29 @@ Test(store, suffix_is_cut_across_segments)
     rig_check(&rig, 60, 2);
 }
 
+/* Segments have become smaller, so the cut one neither grows again nor takes the
+ * replacement. No later sync would cover its truncation. */
+Test(store, a_cut_is_durable_although_its_segment_is_not_written_again)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        rig_close(&rig);
+        rig_init(&rig, seed);
+        rig_must_open(&rig);
+        rig.payload_len = 3000;
+        rig_append_stored(&rig, 1, 15, 1);
+        store_observe_space(rig.store, 0);
+
+        store_truncate_suffix(rig.store, 10);
+        rig_append_stored(&rig, 10, 10, 2);
+        cr_assert_eq(count_segments(), 2);
+        rig_crash(&rig);
+        rig_must_open(&rig);
+
+        cr_assert_eq(store_last_index(rig.store), 10);
+        rig_check(&rig, 10, 2);
+    }
+}
+
 Test(store, prefix_is_forgotten_and_its_segments_go)
 {
     unsigned segments;
