@@ -4,6 +4,7 @@
 #include <glob.h>
 #include <unistd.h>
 
+#include "tests/unit/node/hung_lane.h"
 #include "tests/unit/node/members.h"
 
 #define PAIRS 40
@@ -126,6 +127,69 @@ Test(snapshot_install, a_lost_database_is_restored_from_another_member)
     assert_has(number, 0);
     assert_has(number, PAIRS - 1);
     assert_equal();
+}
+
+static uint64_t installs(uint32_t number)
+{
+    return members[number].node->metrics.counters[METRIC_STATES_TAKEN];
+}
+
+Test(snapshot_install, a_snapshot_that_differs_from_its_announcement_is_refused)
+{
+    uint32_t number = follower();
+
+    put_some(leader_number(), 0);
+    for (int field = 0; field < 3; field++) {
+        struct fetch_begin *begin;
+
+        kill_member(number);
+        lose_database(number);
+        start_member(number);
+        said[0] = '\0';
+        begin = &members[number].node->snapshot_install.fetch.begin;
+        while (begin->copy == 0) {
+            cr_assert(sim_world_step(world, 600 * SIM_S));
+        }
+
+        begin->index += field == 0;
+        begin->term += field == 1;
+        begin->hash += field == 2;
+        run_until_ready();
+
+        cr_assert_not_null(strstr(said, "the sender announced"), "field %d", field);
+        cr_assert_eq(installs(number), 1);
+    }
+    assert_has(number, PAIRS - 1);
+}
+
+/* The sender is in a later term than the snapshot's last entry. No leader is left, so
+ * nothing but the snapshot makes the receiver wait for that term. */
+Test(snapshot_install, a_snapshot_waits_until_its_senders_term_is_durable)
+{
+    uint32_t leader = leader_number();
+    uint32_t receiver = leader % 3 + 1;
+    struct node *sender = members[receiver % 3 + 1].node;
+    uint64_t term = sender->status.term + 1;
+
+    put_some(leader, 0);
+    kill_member(receiver);
+    lose_database(receiver);
+    kill_member(leader);
+    (void)raftlog_enter_term(sender->log, term);
+    start_member(receiver);
+    hang_lane(receiver, ENV_LANE_VOTE);
+
+    for (int i = 0; i < 2000 && fetches(receiver) == 0; i++) {
+        run_ms(10);
+    }
+    run_ms(200);
+    cr_expect_eq(fetches(receiver), 1);
+    cr_expect_eq(installs(receiver), 0);
+
+    resume_lane();
+    run_ms(200);
+    cr_expect_eq(installs(receiver), 1);
+    cr_expect_geq(members[receiver].node->status.term, term);
 }
 
 Test(snapshot_install, a_damaged_database_is_reported_and_replaced)

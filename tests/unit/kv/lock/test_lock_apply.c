@@ -657,6 +657,24 @@ Test(lock_apply, long_records_count_more)
     cr_expect_not(is_refused("z", 1, EXCLUSIVE), "the last one was not reached");
 }
 
+/* Both waits close a cycle, and the newer one has the first name. A search that reaches
+ * its limit would otherwise refuse a request on some members only. */
+Test(lock_apply, a_search_visits_the_oldest_waits_first_also_after_a_restart)
+{
+    cr_assert(acquire(&fx, "b", 1, "h", EXCLUSIVE, 0));
+    cr_assert(acquire(&fx, "y", 1, "h", EXCLUSIVE, 0));
+    cr_assert(acquire(&fx, "z", 2, "h", EXCLUSIVE, 0));
+    cr_assert(waits("y", 2, EXCLUSIVE));
+    cr_assert(waits("b", 2, EXCLUSIVE));
+    cr_assert(is_refused("z", 1, EXCLUSIVE));
+    cr_assert_not_null(strstr(refused, "\"y\""), "%s", refused);
+
+    fixture_reopen(&fx);
+
+    cr_assert(is_refused("z", 1, EXCLUSIVE));
+    cr_assert_not_null(strstr(refused, "\"y\""), "%s", refused);
+}
+
 /* ---- restarts ---- */
 
 Test(lock_apply, holds_and_records_survive_a_restart)

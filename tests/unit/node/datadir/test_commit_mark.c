@@ -1,5 +1,6 @@
 /* A killed member serves what it acknowledged, although its database lacks it. */
 #include "kv/kv_private.h"
+#include "tests/unit/node/hung_lane.h"
 #include "tests/unit/node/members.h"
 
 static void three(void)
@@ -43,6 +44,30 @@ Test(commit_mark, a_member_alone_serves_what_it_acknowledged)
     uint32_t number = put_and_kill_all();
 
     cr_expect_eq(value_served_alone(number), strlen("newer"));
+}
+
+Test(commit_mark, an_entry_is_applied_only_when_the_file_names_it)
+{
+    uint32_t follower;
+    struct node *node;
+    int64_t revision;
+
+    run_until_ready();
+    run_ms(1000);
+    follower = leader_number() % 3 + 1;
+    node = members[follower].node;
+    revision = kv_revision(node->kv);
+    hang_lane(follower, ENV_LANE_MARK);
+
+    connect_to(leader_number());
+    cr_assert_eq(put("k", "v"), GRPC_OK);
+    run_ms(200);
+    cr_expect_gt(raftlog_last_applicable(node->log), node->commit_mark.index);
+    cr_expect_eq(kv_revision(node->kv), revision);
+
+    resume_lane();
+    run_ms(200);
+    cr_expect_eq(kv_revision(node->kv), revision + 1);
 }
 
 Test(commit_mark, a_damaged_file_commits_nothing)

@@ -77,6 +77,27 @@ Test(inspection, each_fault_has_its_condition_and_no_file_changes)
     }
 }
 
+/* The damaged record has a sector of zeros, as an interrupted write would leave. */
+Test(inspection, a_bad_last_record_is_damage_if_it_was_committed)
+{
+    char value[2048] = "last value";
+    Etcdserverpb__PutRequest req = ETCDSERVERPB__PUT_REQUEST__INIT;
+
+    req.key = (ProtobufCBinaryData){.data = (uint8_t *)"k", .len = 1};
+    req.value = (ProtobufCBinaryData){.data = (uint8_t *)value, .len = sizeof(value)};
+    connect_to(1);
+    cr_assert_eq(ask("/etcdserverpb.KV/Put", &req, NULL), GRPC_OK);
+    kill_member(1);
+    cr_assert(shell("rm state-* && LC_ALL=C sed -i 's/last value/lost value/' log/*"));
+
+    cr_assert_eq(inspect(), CONDITION_DAMAGED);
+    cr_assert_not_null(strstr(found->log_err.text, "was committed"));
+
+    cr_assert(shell("rm COMMITTED"));
+    cr_assert_eq(inspect(), CONDITION_REPLAYABLE);
+    cr_assert(found->log.torn);
+}
+
 Test(inspection, an_unknown_member_list_is_not_a_list_of_one)
 {
     kill_member(1);

@@ -1,6 +1,7 @@
 /* When members become voters, and when they leave. */
 #include "node/membership/reconfigure.h"
 
+#include "tests/unit/node/hung_lane.h"
 #include "tests/unit/node/members.h"
 
 #define CONNECTED_MS                                                                     \
@@ -106,4 +107,33 @@ Test(reconfigure_three, a_removed_leader_hands_over_although_a_voter_is_silent)
     cr_assert_eq(leader_number(), successor);
     connect_to(successor);
     cr_assert_eq(put("k", "v"), GRPC_OK, "the removed member must still vote");
+}
+
+/* The new leader has a removal in its configuration, but has not applied it. */
+Test(reconfigure_three, a_leader_with_an_old_member_list_undoes_no_change)
+{
+    uint32_t first = leader_number();
+    uint32_t next = first % 3 + 1;
+    struct node *node = members[next].node;
+    uint64_t index;
+
+    run_ms(CONNECTED_MS);
+    hang_lane(next, ENV_LANE_MARK);
+    keep_leadership(next);
+    connect_to(first);
+    remove_member(next % 3 + 1);
+    kill_member(next % 3 + 1);
+    run_ms(100);
+    cr_expect_eq(raftlog_configuration(node->log)->n, 2);
+    index = raftlog_configuration(node->log)->index;
+
+    cr_expect_eq(raftlog_transfer(members[first].node->log, node->members.self), 0);
+    run_ms(200);
+    cr_expect(node->status.ready);
+    cr_expect_eq(node->members.n, 3);
+
+    resume_lane();
+    run_ms(200);
+    cr_expect_eq(node->members.n, 2);
+    cr_expect_eq(raftlog_configuration(node->log)->index, index);
 }

@@ -62,18 +62,22 @@ static void assert_file_is_right(void)
     disk->ops->close(file);
 }
 
+/* One cut would not do, because unsynced bytes survive some of them. */
 Test(snapshot_file, a_whole_stream_becomes_a_file_that_survives_a_power_cut)
 {
-    state_stream_build(&stream, SIZE, 0, CHUNK);
+    for (int cut = 0; cut < 16; cut++) {
+        open_anew();
+        state_stream_build(&stream, SIZE, 0, CHUNK);
 
-    cr_assert_eq(snapshot_file_take(&sink, &stream, &err), 0, "%s", err.text);
+        cr_assert_eq(snapshot_file_take(&sink, &stream, &err), 0, "%s", err.text);
 
-    cr_assert(snapshot_file_whole(&sink));
-    cr_assert_eq(snapshot_file_offset(&sink), SIZE);
-    cr_assert_eq(disk->ops->sync_dir(disk, DIR), 0);
-    snapshot_file_close(&sink);
-    sim_disk_crash(sim);
-    assert_file_is_right();
+        cr_assert(snapshot_file_whole(&sink));
+        cr_assert_eq(snapshot_file_offset(&sink), SIZE);
+        cr_assert_eq(disk->ops->sync_dir(disk, DIR), 0);
+        snapshot_file_close(&sink);
+        sim_disk_crash(sim);
+        assert_file_is_right();
+    }
 }
 
 Test(snapshot_file, bytes_may_come_one_by_one)
