@@ -191,6 +191,7 @@ void raftlog_install(struct raftlog *log, const struct raftlog_snapshot *snapsho
     CHECK(log->role != RAFTLOG_LEADER);
     CHECK(snapshot->index >= log->taken && snapshot->index >= install_needs(log));
     CHECK(snapshot->term > 0 && snapshot->term <= log->raft.current_term);
+    CHECK(snapshot->term <= store_stored_term(log->store));
     keep(log, snapshot);
     log->taken = snapshot->index;
     log->taken_cluster_ms = snapshot->cluster_ms;

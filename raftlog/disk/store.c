@@ -242,6 +242,7 @@ static void batch_done(struct env_job *job)
 
 static void put_on_lane(struct store *store, struct batch *batch)
 {
+    CHECK(!store->dead);
     CHECK(!store->on_lane);
     store->on_lane = true;
     store->on_lane_ms = env_mono_ms(store->env);
