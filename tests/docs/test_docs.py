@@ -26,6 +26,13 @@ QUICK_SECONDS, SLOW_SECONDS = 60, 1200  # of all blocks of a page
 FENCE = re.compile(r"^```(.*)\n((?:(?!```).*\n)*)```$", re.MULTILINE)
 MARK = "--- block %d"
 IN_A_FOLDER = "```sh\nexport PATH=\"$PWD/build:$PATH\"; cd \"$(mktemp -d)\"\n```\n"
+RELEASED_LINKS = {
+    "docs/backup.md#verify-and-monitor-backups", "docs/external-ca.md#rotate-certificates",
+    "docs/failure-modes.md#full-disk", "docs/failure-modes.md#network-partition",
+    "docs/guide/disasters.md#replace-a-member", "docs/guide/disasters.md#restore-a-cluster",
+    "docs/membership.md#recover-from-quorum-loss", "docs/membership.md#undo-a-recovery",
+    "docs/standby-cluster.md#failback",
+}
 # What differs from run to run. Counts are compared exactly.
 LOOSE = (
     (r'(cluster_id|member_id)":"[1-9]\d*', r'\1":"ID'),  # decimal, so of any length
@@ -364,6 +371,15 @@ class Names(unittest.TestCase):
     def test_each_link_resolves(self):
         self.assertGreater(len(pages()), 10)
         self.assertEqual([link for path in pages() for link in dead_links(path)], [])
+
+    def test_each_link_that_programs_and_alerts_print_resolves(self) -> None:
+        """Installed programs and alert rules keep their links, so those of 0.9.0 count too."""
+        printed = set(run("grep", "-rhoIE", r"docs/[a-z0-9/-]+\.md(#[a-z0-9-]+)?", "cli", "node",
+                          "deploy", cwd=ROOT).split())
+        self.assertGreater(len(printed), 20)
+        for link in sorted(printed | RELEASED_LINKS):
+            name, _, anchor = link.partition("#")
+            self.assertIn(anchor, anchors(page(name)) | {""}, link)
 
     def test_the_changes_are_those_of_this_version(self):
         """The changelog has one version, which may be unreleased, and links to the others."""

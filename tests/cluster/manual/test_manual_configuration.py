@@ -47,8 +47,7 @@ class Configuration(manual.PageTest):
         self.follow("configuration.md", "Change one configuration file")
         self.follow("configuration.md", "Download a release, and edit several files")
         self.must("admin", "grep 9091 copy/server.ini && test -f .copy.release")
-        self.follow("configuration.md", "Stage a release for review and approval", failing="diff")
-        self.follow("configuration.md", "Try a release on a few hosts first",
+        self.follow("configuration.md", "Stage a release for review and approval", failing="diff",
                     before={"switch": lambda: self.assert_current("v4")})
         self.assert_current("v5")
 

@@ -50,6 +50,7 @@ class Hosts(manual.PageTest):
         self.use_other_directories()
         self.start_offline()
         self.assert_followed("hosts.md")
+        self.assert_followed("hosts-reference.md")
 
     def create_files(self):
         for prompt in ("admin", "app"):
@@ -149,7 +150,7 @@ class Hosts(manual.PageTest):
         self.follow("hosts.md", "Wait for a deployment to finish")
         status = self.follow("hosts.md", "Remove a retired host from the status")[-1]
         self.assertNotIn("web-3", status)
-        report = json.loads(self.follow("hosts.md", "Format of a host's report")[0])
+        report = json.loads(self.follow("hosts-reference.md", "Format of a host's report")[0])
         self.assertEqual((report["release"], report["state"]), ("v6", "runs"))
         self.stop()
 

@@ -22,9 +22,10 @@ class Locks(manual.PageTest):
         self.nest()
         self.leave_a_daemon()
         fence = self.must("app", "kvctl lock /app/shop/deploy --detach --ttl 1h")
-        self.follow("locks.md", "Locks and configuration commands")
+        self.follow("locks-reference.md", "Locks and configuration commands")
         self.must("app", "kvctl unlock " + fence)
         self.assert_followed("locks.md")
+        self.assert_followed("locks-reference.md")
 
     def wait_for(self, lock, state):
         eventually("%s has %s" % (lock, state),

@@ -11,8 +11,11 @@ STAGE = 2
 NEEDS = ["servers"]
 
 # In cluster/recovery/test_runbooks*.py.
-ELSEWHERE = ("Move a member to a new machine", "Announce a new IP address manually",
-             "A member is ahead after all VMs were rolled back", "Test copies with --force")
+ELSEWHERE = {
+    "membership.md": ("Move a member to a new machine", "Announce a new IP address manually"),
+    "membership-reference.md": ("A member is ahead after all VMs were rolled back",),
+    "backup-reference.md": ("Test copies with --force",),
+}
 
 
 def until(what, condition):
@@ -78,11 +81,11 @@ class Membership(manual.PageTest):
     def copy(self):
         until("m1 has a backup",
               lambda: "  to  " in self.must("m1", "kvctl snapshot list /var/backups/kvd"))
-        self.follow("membership.md", "Clone a cluster for testing")
+        self.follow("backup-reference.md", "Clone a cluster for testing")
 
     def mistaken_recovery(self):
         self.lose_quorum()
-        self.follow("membership.md", "Authentication without a quorum")
+        self.follow("membership-reference.md", "Authentication without a quorum")
         self.must("m1", "kvd init --from-survivor && kvctl put /app/lost yes")
         for name in ("m2", "m3"):
             self.machines[name].start()
@@ -125,7 +128,8 @@ class Membership(manual.PageTest):
         self.mistaken_recovery()
         self.failures()
         self.addresses_and_names()
-        self.assert_followed("membership.md", *ELSEWHERE)
+        for page, headings in ELSEWHERE.items():
+            self.assert_followed(page, *headings)
 
 
 if __name__ == "__main__":

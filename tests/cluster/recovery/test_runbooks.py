@@ -19,8 +19,9 @@ STAGE = 2
 NEEDS = ["servers"]
 
 # Every section of these pages that has commands needs a test.
-PAGES = ("membership.md", "backup.md", "guide/disasters.md", "authentication.md", "console.md",
-         "migrating-from-etcd.md", "standby-cluster.md", "upgrading.md")
+PAGES = ("membership.md", "membership-reference.md", "backup.md", "backup-reference.md",
+         "guide/disasters.md", "authentication.md", "console.md", "migrating-from-etcd.md",
+         "standby-cluster.md", "upgrading.md")
 # The tests that read a section's commands in their own way.
 OTHER_TESTS = {
     ("guide/disasters.md", "Look at a point in time"): "cluster/setup/test_guide.py",
@@ -165,7 +166,7 @@ class Disasters(unittest.TestCase):
             original, copy = site.members[0], site.new_member()
             copy.name = "m4"
             site.replacements["production.db"] = site.path("production.db")
-            _, created, counted = site.follow("membership.md", "Test copies with --force")
+            _, created, counted = site.follow("backup-reference.md", "Test copies with --force")
             self.assertEqual(int(counted.stdout), len(site.keys))
             self.assertIn("This is a test copy", created.stdout)
             self.assertNotIn("Dropped members", created.stdout)

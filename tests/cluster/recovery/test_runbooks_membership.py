@@ -68,7 +68,7 @@ class Membership(unittest.TestCase):
         roll_back(stale)
         self.rejoin(site, stale, former_id)
 
-    @covers("membership.md", "A member is ahead after all VMs were rolled back",
+    @covers("membership-reference.md", "A member is ahead after all VMs were rolled back",
             backups=False)  # a pause would not stop the backup process
     def test_snapshots_taken_apart(self, site, steps):
         m1, m2, ahead = site.members
@@ -99,7 +99,7 @@ class Membership(unittest.TestCase):
         self.rejoin(site, ahead, former_id)
         self.assertIn("holds another history than the cluster", ahead.log_text())
         (_, scp, _), (_, recover, documented) = console_steps(
-            "membership.md", "A member is ahead after all VMs were rolled back")
+            "membership-reference.md", "A member is ahead after all VMs were rolled back")
         site.scp(scp)
         printed = site.must(recover)
         self.assertEqual(missing_lines(documented, printed), [])
