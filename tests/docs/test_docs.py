@@ -38,6 +38,7 @@ LOOSE = (
     (r'(cluster_id|member_id)":"[1-9]\d*', r'\1":"ID'),  # decimal, so of any length
     (r"\b([0-9a-f]{16}|\d{17,20})\b", "ID"),
     (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\b", "TIME"),
+    (r"^Error: 127[\d.]+:\d+:", "Error: ENDPOINT:"),
     (r"\b\d+(\.\d+)?s\b", "SECONDS"),
     (r"\bby \S+ on \S+, pid \d+", "by SOMEBODY"),
     (r"\b(revision|token) \d+", r"\1 N"),
@@ -120,7 +121,8 @@ class Commands(unittest.TestCase):
         """The test's members replace those of deploy/up, which tests/tools/bare runs."""
         text = re.sub(r"^(apt-get|\./deploy/up|\./tests/check|make down)\b.*\n", "",
                       page("README.md"), flags=re.MULTILINE)
-        self.assertIn("build/kvctl get greeting", text)
+        documented = "".join(told or "" for _, told in blocks(text))
+        self.assertRegex(documented, "(?s)^OK\n.*released .*not held with this token")
         self.assertNotIn("apt-get", "".join(body for body, _ in blocks(text)))
         self.assertEqual(self.mismatches(text), "")
 
@@ -138,7 +140,8 @@ class Commands(unittest.TestCase):
         self.assertIn("KVCTL_ENDPOINTS=$(", text)
         try:
             printed = [out for _, _, out in run_blocks(text, cluster.environment(), folder)]
-            self.assertIn("OK\ngreeting\nhello\n", printed[1])
+            self.assertIn("OK\nOK\nreleased /locks/app/deploy", printed[1])
+            self.assertIn("not held with this token", printed[2])
             self.assertIn("m1 stopped\n", printed[-1])
         finally:
             run(os.path.join(folder, "kvd", "deploy", "cluster"), "down")
