@@ -417,7 +417,7 @@ class States(Case):
         self.await_file("waits")
         self.assertFalse(os.path.exists(self.path("b/ran")))
         os.killpg(hosts[0].pid, signal.SIGKILL)
-        leader = min(self.member.client.prefix(b"feeds/app/").kvs,
+        leader = min(self.member.client.prefix(b"/locks/app/feed/").kvs,
                      key=lambda kv: int(kv.create_revision))
         self.kvctl("lease", "revoke", "%x" % leader.lease)  # instead of waiting for its expiry
         self.await_file("b/ran")

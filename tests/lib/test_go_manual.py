@@ -133,7 +133,8 @@ class Manual(unittest.TestCase):
         members = sorted(cluster.members, key=lambda one: one is not victim)
         store = leader.client
         cluster.kvctl("role", "revoke-permission", "app", "", "--prefix")
-        cluster.kvctl("role", "grant-permission", "app", "readwrite", "/app/", "--prefix")
+        for prefix in ("/app/", "/locks/app/"):
+            cluster.kvctl("role", "grant-permission", "app", "readwrite", prefix, "--prefix")
         assert cluster.app is not None
         login = dict(cluster.app.credentials(),
                      endpoints=",".join(one.client_url for one in members))
@@ -159,7 +160,7 @@ class Manual(unittest.TestCase):
         registry = self.start("registry", "web-1")
         self.start("view", "/app/services/")
         wait("the service is found", lambda: self.has_printed("view", "web-1"))
-        wait("the second worker waits", lambda: store.prefix(b"/app/worker/").count == 2)
+        wait("the second worker waits", lambda: store.prefix(b"/locks/app/worker/").count == 2)
         registered = store.get(b"/app/services/web-1")
 
         impair(victim)
@@ -170,7 +171,7 @@ class Manual(unittest.TestCase):
         wait("the change is printed", lambda: self.has_printed("view", "web-2"))
         self.assertEqual(store.get(b"/app/services/web-1"), registered)
         first.kill()
-        workers = store.prefix(b"/app/worker/").kvs
+        workers = store.prefix(b"/locks/app/worker/").kvs
         leases = [min(workers, key=lambda kv: kv.create_revision).lease, registered.lease]
         for lease in leases:  # instead of waiting for the expiry
             kvctl.must([leader], "--command-timeout=60s", "lease", "revoke", "%x" % lease)
