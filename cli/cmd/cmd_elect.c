@@ -221,8 +221,8 @@ const struct command command_elect = {
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
         "help contexts.\n\n"
         "Examples:\n"
-        "  kvctl elect cron/nightly \"$(hostname)\" -- ./scheduler\n"
-        "  kvctl elect --listen cron/nightly\n",
+        "  kvctl elect /locks/app/scheduler \"$(hostname)\" -- ./scheduler\n"
+        "  kvctl elect --listen /locks/app/scheduler\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .defaults = &defaults,

@@ -212,7 +212,7 @@ const struct command command_lock_release = {
                "lock stops its command when it learns of the release. kvctl lock show\n"
                "reports the user, time and reason.\n\n"
                "Example:\n"
-               "  kvctl lock release deploy --token 4711 --reason 'host build7 failed'\n",
+               "  kvctl lock release /locks/app/deploy --token 4711 --reason stuck\n",
     .specs = release_specs,
     .n_specs = ARRAY_LEN(release_specs),
     .options_size = sizeof(struct admin_options),

@@ -196,7 +196,8 @@ const struct command command_put = {
         "  kvctl put /app/logo.png --file logo.png\n"
         "  generate >list && kvctl put /app/list --file list\n"
         "  kvctl put /app/mode slow --if-rev 42\n"
-        "  kvctl lock deploy -- sh -c 'kvctl put /app/live v7 --fence \"$KVD_FENCE\"'\n",
+        "  kvctl lock /locks/app/deploy -- \\\n"
+        "      sh -c 'kvctl put /app/live v7 --fence \"$KVD_FENCE\"'\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .defaults = &defaults,

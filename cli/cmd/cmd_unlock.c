@@ -110,7 +110,7 @@ const struct command command_unlock = {
                "because it has expired or was already released. It is 4 if the lock is\n"
                "not detached, which protects running jobs.\n\n"
                "Example:\n"
-               "  fence=$(kvctl lock /app/deploy --detach --ttl 1h)\n"
+               "  fence=$(kvctl lock /locks/app/deploy --detach --ttl 1h)\n"
                "  kvctl unlock \"$fence\"\n",
     .args_min = 1,
     .args_max = 1,

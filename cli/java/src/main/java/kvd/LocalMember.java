@@ -15,7 +15,7 @@ import java.util.regex.Pattern;
  * port of 127.0.0.1, so parallel tests can each start their own.
  *
  * <pre>{@code
- * try (var member = LocalMember.start(); var lock = member.client().lock("/jobs")) {
+ * try (var member = LocalMember.start(); var lock = member.client().lock("/locks/app/jobs")) {
  *     lock.put("/result", "done");
  * }
  * }</pre>
