@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { acquire } from "./lock.mjs";
 
-const lock = await acquire("/app/locks/job", ["--wait=1m"]);
+const lock = await acquire("/locks/app/job", ["--wait=1m"]);
 try {
   const result = await sleep(1000, "done", { signal: lock.lost }); // stands for the work
   execFileSync("kvctl", ["put", "--fence", lock.fence, "--", "/app/state", result]);

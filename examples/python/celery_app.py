@@ -23,7 +23,7 @@ registrar: subprocess.Popen[bytes] | None = None
 
 @app.task
 def count() -> None:
-    with client.lock("/app/locks/count", wait=60) as lock:
+    with client.lock("/locks/app/count", wait=60) as lock:
         old = lock.get("/app/counter")
         lock.put("/app/counter", str(int(old.value) + 1 if old else 1))  # fenced
 

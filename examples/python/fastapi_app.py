@@ -34,7 +34,7 @@ async def work(leader: kvd.aio.Leadership) -> None:
 async def schedule(client: kvd.aio.Client) -> None:
     while True:
         try:
-            await client.lead("/app/scheduler", str(os.getpid()), work, ttl=10)
+            await client.lead("/locks/app/scheduler", str(os.getpid()), work, ttl=10)
         except Exception:  # or else this process would never run the job again
             logging.exception("the job failed")
             await asyncio.sleep(1)
@@ -66,7 +66,7 @@ async def greet() -> Response:
 async def write(request: Request) -> Response:
     response = Response("nothing was written", 409)
     with contextlib.suppress(kvd.LockBusy, kvd.LockLost):
-        async with app.state.client.lock("/app/jobs", wait=10, ttl=10) as lock:
+        async with app.state.client.lock("/locks/app/jobs", wait=10, ttl=10) as lock:
             value = await request.body()  # the work, which may take long
             await lock.put("/app/result", value)  # fenced
             response = Response("written")

@@ -35,7 +35,7 @@ def app(request: dict[str, Any], start_response: Callable[..., object]) -> list[
     if request["REQUEST_METHOD"] == "PUT":
         status, body = "409 Conflict", b"nothing was written"
         with (contextlib.suppress(kvd.LockBusy, kvd.LockLost),
-              client.lock("/app/jobs", wait=10, ttl=10) as lock):
+              client.lock("/locks/app/jobs", wait=10, ttl=10) as lock):
             value = request["wsgi.input"].read()  # the work, which may take long
             lock.put("/app/result", value)  # fenced
             status, body = "200 OK", b"written"
@@ -54,7 +54,7 @@ def work(leader: kvd.Leadership) -> None:
 def schedule() -> None:
     while not stopping.is_set():
         try:
-            client.lead("/app/scheduler", str(os.getpid()), work, ttl=10, stop=stopping)
+            client.lead("/locks/app/scheduler", str(os.getpid()), work, ttl=10, stop=stopping)
         except Exception:  # or else this worker would never run the job again
             if not stopping.wait(1):
                 logging.exception("the job failed")

@@ -29,8 +29,8 @@ def start(kvd_member):
 
 def test_the_worker_takes_over_from_a_leader_that_resigns(kvd_client, start):
     runs = kvd_client.watch("/app/last-run")
-    with kvd_client.campaign("/app/scheduler", "first"):
-        candidates = kvd_client.watch("/app/scheduler/", prefix=True)
+    with kvd_client.campaign("/locks/app/scheduler", "first"):
+        candidates = kvd_client.watch("/locks/app/scheduler/", prefix=True)
         start("worker.py", "second")
         assert candidates.next(SECONDS).kv.value == b"second"
         assert kvd_client.get("/app/last-run") is None

@@ -15,4 +15,4 @@ def work(leader: kvd.Leadership) -> None:
 
 name, = sys.argv[1:]
 with kvd.Client.from_context() as client:
-    client.lead("/app/scheduler", name, work, ttl=10)
+    client.lead("/locks/app/scheduler", name, work, ttl=10)

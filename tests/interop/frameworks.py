@@ -103,7 +103,7 @@ class WebApplication(Case):
 
     port: int
     workers: int
-    lock, result = "/app/jobs", "/app/result"
+    lock, result = "/locks/app/jobs", "/app/result"
 
     def publish(self, greeting: str) -> None:
         raise NotImplementedError
@@ -222,7 +222,7 @@ class PythonApplication(WebApplication):
             return history[-1]
 
         wait("all workers campaign",
-             lambda: len(self.client.get_prefix("/app/scheduler/")) == self.workers)
+             lambda: len(self.client.get_prefix("/locks/app/scheduler/")) == self.workers)
         first = await_runs()
         self.kill_leader()
         self.outlast_ttl()
@@ -230,16 +230,16 @@ class PythonApplication(WebApplication):
 
         os.kill(first, signal.SIGSTOP)
         wait("another worker leads",
-             lambda: int(self.client.leader("/app/scheduler").value) != first)
+             lambda: int(self.client.leader("/locks/app/scheduler").value) != first)
         os.kill(first, signal.SIGCONT)
         second = await_runs()
         wait("the paused worker campaigns again",
              lambda: b"%d" % first in [kv.value
-                                       for kv in self.client.get_prefix("/app/scheduler/")])
+                                       for kv in self.client.get_prefix("/locks/app/scheduler/")])
 
         os.kill(second, signal.SIGTERM)
         wait("the leader exits", lambda: parent_of(second) is None)
-        self.assertNotEqual(int(self.client.leader("/app/scheduler").value), second,
+        self.assertNotEqual(int(self.client.leader("/locks/app/scheduler").value), second,
                             "it did not resign")
         third = await_runs()
         self.assertEqual([pid for pid, _ in itertools.groupby(history)], [first, second, third])
@@ -332,7 +332,7 @@ class Uwsgi(PythonApplication):
             client = kvd.Client.from_context()
 
             def application(request, start_response):
-                with client.lock("/app/jobs") as lock:
+                with client.lock("/locks/app/jobs") as lock:
                     lock.put("/app/result", greeting)
                 start_response("200 OK", [("X-Worker", str(os.getpid()))])
                 return [greeting]

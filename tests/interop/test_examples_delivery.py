@@ -287,7 +287,7 @@ class Libraries(Case):
     def check_python(self, command: str) -> None:
         self.build(ROOT + "/deploy/deps", "frameworks")
         self.check({command: Row("", "/usr/bin/python3 -m " + command, 3, json_files)},
-                   writable=("/app/scheduler", "/app/last-run"))
+                   writable=("/locks/app/scheduler", "/app/last-run"))
 
     def test_gunicorn(self) -> None:
         self.check_python("gunicorn -c python:gunicorn_app --bind 127.0.0.1:$PORT")

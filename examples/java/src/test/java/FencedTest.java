@@ -14,11 +14,11 @@ class FencedTest {
     void theWorkRunsUnderTheLockAndItsResultIsStored() throws Exception {
         try (var member = LocalMember.start()) {
             Kvd kvd = member.client();
-            Fenced.write(kvd, "/jobs", "/result", () -> {
-                assertThrows(LockBusyException.class, () -> kvd.tryLock("/jobs"));
+            Fenced.write(kvd, "/locks/app/jobs", "/result", () -> {
+                assertThrows(LockBusyException.class, () -> kvd.tryLock("/locks/app/jobs"));
                 return "done";
             });
-            try (Lock lock = kvd.tryLock("/jobs")) {
+            try (Lock lock = kvd.tryLock("/locks/app/jobs")) {
                 assertEquals(Optional.of("done"), lock.get("/result"));
             }
         }

@@ -13,7 +13,7 @@ import org.springframework.http.ResponseEntity;
 import org.springframework.web.bind.annotation.PutMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** Writes text to /app/result under the lock /app/jobs. After a 500, the outcome is unknown. */
+/** Writes text to /app/result under a lock. After a 500, the outcome is unknown. */
 @RestController
 class FencedWrite {
     private static final Duration WAIT = Duration.ofSeconds(15);
@@ -28,7 +28,7 @@ class FencedWrite {
     @PutMapping("/")
     ResponseEntity<String> put(InputStream body) throws IOException, InterruptedException {
         boolean written = false;
-        try (Lock lock = kvd.tryLock("/app/jobs", WAIT, TTL)) {
+        try (Lock lock = kvd.tryLock("/locks/app/jobs", WAIT, TTL)) {
             String value = new String(body.readAllBytes(), UTF_8); // the work, which may take long
             lock.put("/app/result", value);
             written = true;

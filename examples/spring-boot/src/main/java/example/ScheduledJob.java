@@ -20,7 +20,7 @@ class ScheduledJob {
 
     @Scheduled(fixedRate = PERIOD_MS)
     void run() throws InterruptedException {
-        try (Lock lock = kvd.tryLock("/app/report")) {
+        try (Lock lock = kvd.tryLock("/locks/app/report")) {
             long start = System.currentTimeMillis();
             long last = lock.get(LAST_RUN).map(Long::parseLong).orElse(0L);
             if (start / PERIOD_MS <= last / PERIOD_MS) {
