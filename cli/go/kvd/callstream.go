@@ -98,16 +98,12 @@ func (s *callStream) run() (wasIdle bool) {
 
 // invoke returns errNotSent if the call is too large, or the stream cannot take it.
 func (s *callStream) invoke(ctx context.Context, call *keyCall, token string) error {
-	request, ok := encodeRequest(call, token)
-	if !ok {
-		return errNotSent
-	}
 	id, ok := s.takeID(ctx)
 	if !ok {
 		return errNotSent
 	}
 	own := &streamCall{done: make(chan error, 1)}
-	if !s.begin(id, own, encodeCall(ctx, id, call, token, request)) {
+	if item := encodeCall(ctx, id, call, token); item == nil || !s.begin(id, own, item) {
 		s.free <- id
 		return errNotSent
 	}
@@ -238,7 +234,7 @@ func (s *callStream) endIfIdle() {
 func (s *callStream) receive(message []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return decodeReplies(message, func(r *reply) error {
+	return decodeReplies(message, func(r reply) error {
 		if r.id >= uint64(len(s.byID)) || s.byID[r.id] == nil {
 			return errors.New("the member answered a call that is not open")
 		}

@@ -35,17 +35,6 @@ func messageOf(m any) proto.Message {
 	return protoadapt.MessageV2Of(m.(protoadapt.MessageV1))
 }
 
-// encodeRequest returns false if the call is too large for the stream.
-func encodeRequest(call *keyCall, token string) ([]byte, bool) {
-	req := messageOf(call.req)
-	size := proto.Size(req)
-	if size+len(token)+len(call.requestID)+len(call.fence) > maxItem {
-		return nil, false
-	}
-	request, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(make([]byte, 0, size), req)
-	return request, err == nil
-}
-
 func appendNumber(to []byte, field protowire.Number, n uint64) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(to, field, protowire.VarintType), n)
 }
@@ -54,20 +43,34 @@ func appendBytes[T string | []byte](to []byte, field protowire.Number, value T) 
 	if len(value) == 0 {
 		return to
 	}
-	to = protowire.AppendTag(to, field, protowire.BytesType)
-	return append(protowire.AppendVarint(to, uint64(len(value))), value...)
+	return append(appendHead(to, field, len(value)), value...)
 }
 
-// encodeCall returns a Request with one Call. Such messages can be concatenated.
-func encodeCall(ctx context.Context, id uint32, call *keyCall, token string, request []byte) []byte {
+func appendHead(to []byte, field protowire.Number, size int) []byte {
+	return protowire.AppendVarint(protowire.AppendTag(to, field, protowire.BytesType), uint64(size))
+}
+
+// encodeCall returns a Request with one Call, or nil if the call is too large for the stream. Such messages
+// can be concatenated.
+func encodeCall(ctx context.Context, id uint32, call *keyCall, token string) []byte {
+	req := messageOf(call.req)
+	size := proto.Size(req)
+	if size+len(token)+len(call.requestID)+len(call.fence) > maxItem {
+		return nil
+	}
 	var buffer [512]byte
 	fields := appendNumber(appendNumber(buffer[:0], 1, uint64(id)), 2, streamMethods[call.method])
-	fields = appendBytes(fields, 3, request)
 	if deadline, ok := ctx.Deadline(); ok {
 		fields = appendNumber(fields, 4, uint64(min(max(time.Until(deadline).Milliseconds(), 0)+1, math.MaxUint32)))
 	}
 	fields = appendBytes(appendBytes(appendBytes(fields, 5, token), 6, call.requestID), 7, call.fence)
-	return appendBytes(make([]byte, 0, len(fields)+3), 1, fields)
+	fields = appendHead(fields, 3, size)
+	message := append(appendHead(make([]byte, 0, len(fields)+size+3), 1, len(fields)+size), fields...)
+	message, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(message, req)
+	if err != nil {
+		return nil
+	}
+	return message
 }
 
 func encodeCancel(id uint32) []byte { return appendBytes(nil, 1, appendNumber(nil, 1, uint64(id))) }
@@ -120,7 +123,7 @@ type reply struct {
 	code          codes.Code
 }
 
-func decodeReplies(message []byte, take func(*reply) error) error {
+func decodeReplies(message []byte, take func(reply) error) error {
 	var r reply
 	setField := func(field protowire.Number, number uint64, bytes []byte) error {
 		switch field {
@@ -144,7 +147,7 @@ func decodeReplies(message []byte, take func(*reply) error) error {
 		if err := eachField(fields, setField); err != nil {
 			return err
 		}
-		return take(&r)
+		return take(r)
 	})
 }
 

@@ -14,9 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 )
 
@@ -36,6 +37,9 @@ func (ln lane) waits() bool { return ln >= laneWaits }
 const maxWaits = 16 // calls on one connection; far below the server's default limit
 
 var anySize = grpc.MaxCallRecvMsgSize(math.MaxInt32)
+
+// plainOptions are those of every unary call. A caller may override only the first.
+var plainOptions = []grpc.CallOption{anySize, grpc.WaitForReady(false)}
 
 var errNotNeeded = errors.New("the client no longer uses this endpoint")
 
@@ -173,9 +177,16 @@ func (l *link) invoke(ctx context.Context, method string, req, res any, opts ...
 	if err := l.ready(ctx); err != nil {
 		return err
 	}
-	locate, located := l.locate()
-	defer located()
-	all := slices.Concat([]grpc.CallOption{anySize}, opts,
-		[]grpc.CallOption{grpc.WaitForReady(false), locate})
-	return l.conn.Invoke(clientv3.WithRequireLeader(ctx), method, req, res, all...)
+	all := plainOptions
+	if len(opts) > 0 {
+		all = slices.Concat(plainOptions[:1], opts, plainOptions[1:])
+	}
+	if l.reached.Load() == nil {
+		locate, located := l.locate()
+		defer located()
+		all = append(slices.Clip(all), locate)
+	}
+	// Unlike clientv3.WithRequireLeader, this copies no metadata.
+	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	return l.conn.Invoke(ctx, method, req, res, all...)
 }
