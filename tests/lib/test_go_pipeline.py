@@ -72,8 +72,10 @@ class Pipeline(PipelineCase):
                          {("app", "PermissionDenied")})
         self.assertNotIn("Pipeline", audit())
 
-        driver("put", "/app/large", count=1, size=1_000_000)
-        self.assertEqual(driver("get", "/app/large", count=40)["outcomes"], {"1000000 bytes": 40})
+        reader = self.connect(self.cluster.app.contexts_file)
+        reader("put", "/app/large", count=1, size=1_000_000)
+        self.open_stream(reader)
+        self.assertEqual(reader("get", "/app/large", count=40)["outcomes"], {"1000000 bytes": 40})
 
         token = driver("lock", "/app/lock")
         self.assertEqual(self.streamed(driver, "fenced-put", "/app/key"), {"ok": 20})

@@ -113,6 +113,7 @@ func (s *callStream) invoke(ctx context.Context, call *keyCall, token string) er
 		if err != nil {
 			return err
 		}
+		call.received = len(own.response)
 		return decodeResponse(own.response, call.res)
 	case <-ctx.Done():
 		s.cancel(id, own)

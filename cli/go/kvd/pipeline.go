@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -14,7 +15,13 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-const busyCalls = 8 // unary calls, after which the stream is opened
+const (
+	busyCalls = 8 // unary calls, after which the stream is opened
+
+	// The stream copies a response twice more than a unary call does. After a large one, calls are unary.
+	largeResponse = 16 << 10
+	largePause    = 10 * time.Second
+)
 
 // errNotSent means that the stream has not taken a call, so that it can be made in another way.
 var errNotSent = errors.New("the stream did not take the call")
@@ -27,6 +34,7 @@ type keyCall struct {
 	isWrite          bool
 	requestID, fence string // of a write, or empty
 	sent             bool   // the request may have reached the member
+	received         int    // bytes of the response, if it came on the stream
 }
 
 // pipeline belongs to a connection of laneCalls, in a client from Connect.
@@ -35,6 +43,7 @@ type pipeline struct {
 	login  tokenLogin
 	calls  atomic.Int64 // that would have used the stream, since it was last idle
 	stream atomic.Pointer[callStream]
+	paused atomic.Bool // after a large response
 }
 
 // invokeKey is like invoke, for a key call.
@@ -86,7 +95,7 @@ func suitsStream(ctx context.Context, call *keyCall) bool {
 }
 
 func (p *pipeline) invoke(ctx context.Context, call *keyCall) error {
-	if !suitsStream(ctx, call) {
+	if p.paused.Load() || !suitsStream(ctx, call) {
 		return errNotSent
 	}
 	s := p.stream.Load()
@@ -103,6 +112,9 @@ func (p *pipeline) invoke(ctx context.Context, call *keyCall) error {
 	err := s.invoke(ctx, call, token.String())
 	if err != errNotSent {
 		p.login.note(token, err)
+	}
+	if call.received > largeResponse && !p.paused.Swap(true) {
+		time.AfterFunc(largePause, func() { p.paused.Store(false) })
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -71,6 +72,9 @@ func (m *streamMember) apply(method string, request []byte, requestID string) []
 	if method == rangeMethod {
 		var req pb.RangeRequest
 		_ = proto.Unmarshal(request, messageOf(&req))
+		if string(req.Key) == "large" {
+			req.Key = make([]byte, largeResponse)
+		}
 		return marshal(&pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Value: req.Key}}})
 	}
 	var req pb.PutRequest
@@ -258,6 +262,22 @@ func TestCallsThatAnItemCannotExpressStayUnary(t *testing.T) {
 	check(t, c.read(limited(t), &pb.RangeRequest{Key: []byte("k")}, &pb.RangeResponse{}, anySize))
 	if m.streamed.Load() != streamed || m.unary.Load() != unary+4 {
 		t.Error(m.streamed.Load()-streamed, "calls used the stream")
+	}
+}
+
+func TestCallsAreUnaryAfterALargeResponse(t *testing.T) {
+	m := (&streamMember{advertised: direct}).start(t)
+	c := mustConnect(t)
+	awaitStream(t, m, c)
+	streamed, began := m.streamed.Load(), time.Now()
+	for range 3 {
+		res, err := c.Get(limited(t), "large")
+		if check(t, err); len(res.Kvs[0].Value) != largeResponse {
+			t.Fatal("the value has", len(res.Kvs[0].Value), "bytes")
+		}
+	}
+	if n := m.streamed.Load() - streamed; n < 1 || n > 1+int32(time.Since(began)/largePause) {
+		t.Error(n, "calls used the stream")
 	}
 }
 
