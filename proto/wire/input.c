@@ -36,8 +36,8 @@ size_t message_size(const uint8_t *prefix)
 /* False: the call has failed. */
 static bool is_allowed(struct wire_call *call, size_t size)
 {
-    size_t max =
-        call->is_wide ? STREAM_WINDOW - GRPC_PREFIX : call->wire->limits.message_bytes;
+    size_t max = u64_min(call->wire->limits.message_bytes,
+                         call->is_wide ? STREAM_WINDOW - GRPC_PREFIX : SIZE_MAX);
     char text[128];
 
     if (size <= max) {
@@ -443,7 +443,6 @@ void wire_hold_long(struct wire_call *call)
 void wire_widen(struct wire_call *call)
 {
     call->is_wide = true;
-    call->in.max = STREAM_WINDOW;
     set_window(call, SERVER_CONNECTION_WINDOW);
 }
 

@@ -32,6 +32,7 @@ static struct slot slots[MAX_CALLS];
 static struct wire_metadata last_metadata;
 static uint32_t announced;
 static int stream_code;
+static size_t unary_bytes; /* that the member has received */
 
 /* ---- the member ---- */
 
@@ -55,6 +56,8 @@ static void on_request(void *owner, struct wire_call *call, struct slice bytes)
     } else if (wire_is_local(call)) {
         slots[bytes.ptr[0]].call = call;
         wire_set_owner(call, &slots[bytes.ptr[0]]);
+    } else {
+        unary_bytes += bytes.len;
     }
 }
 
@@ -338,6 +341,18 @@ Test(pipeline, a_large_upload_does_not_use_up_the_memory_for_items)
     cr_assert_geq(budget.received.own, MIB);
     memory.received.max = MIB; /* as if others held the rest */
     cr_assert(wire_may_hold(pipeline.wire, false));
+}
+
+Test(pipeline, a_later_call_does_not_inherit_the_limit_of_the_stream)
+{
+    static uint8_t large[100 * KIB];
+
+    wire_reset(stream);
+    settle();
+    stream = wire_call(client, "/a.B/C", "test", -1, NULL);
+    wire_send(stream, slice_of(large, sizeof(large)));
+    settle();
+    cr_assert_eq(unary_bytes, sizeof(large));
 }
 
 Test(pipeline, a_shortage_of_memory_does_not_end_the_stream)
