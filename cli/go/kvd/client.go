@@ -6,7 +6,7 @@
 //		return err
 //	}
 //	defer client.Close()
-//	lock, err := client.Lock(ctx, "/locks/app/deploy")
+//	lock, err := client.Lock(ctx, "/app/locks/deploy")
 //	if err != nil {
 //		return err
 //	}
@@ -61,7 +61,6 @@ type Client struct {
 
 	grants, tries, checks, releases gate
 	renewals                        [64]gate                  // by the bit length of the TTL: short leases cannot wait for long ones
-	renewed                         atomic.Uint64             // successful renewals
 	acquiring                       atomic.Int32              // calls of Lock in progress
 	keyRefused                      atomic.Pointer[time.Time] // when it first was, since a call was served
 	resting                         resting

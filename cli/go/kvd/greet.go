@@ -109,6 +109,7 @@ func (c *Client) greetedAfter(m *member, since time.Time) (requestID string, ok 
 func (c *Client) learn(source *member, reached *peer.Peer, listed *pb.MemberListResponse) {
 	tls := reached.AuthInfo != nil && reached.AuthInfo.AuthType() == "tls"
 	c.members.learn(c.endpoints(), source, tls, listed)
+	c.upkeep.listed = time.Now()
 	for _, m := range c.members.prune(c.endpoints()) {
 		m.disconnect()
 	}

@@ -5,22 +5,30 @@ import (
 	"time"
 )
 
-func TestAnIdleHolderListsTheMembersNoMoreOftenThanItRenews(t *testing.T) {
-	start := time.Now()
-	probes, listings, last := newIdleProbes(start, 0), 0, time.Duration(0)
-	const interval, length = 10 * time.Second / 3, 10 * time.Minute
-	for at := probePause; at <= length; at += probePause {
-		if probes.due(start.Add(at), uint64(at/interval), true) != nil {
-			listings, last = listings+1, at
-		}
-		if at-last > interval+probePause || start.Add(at).Sub(probes.linearizable) > idlePause+interval+probePause {
-			t.Fatal("no probe at", at)
+func TestOnlyAConnectionOnWhichNobodyWaitsIsProbedLessOften(t *testing.T) {
+	c := newClient(t.Context(), nil)
+	c.watches.running = true // no stream is opened
+	l := &link{lane: laneWaits, users: 2}
+	expect := func(want bool, when string) {
+		if t.Helper(); c.onlyMonitors(l) != want {
+			t.Error("wrong", when)
 		}
 	}
-	if listings > int(length/interval) {
-		t.Error(listings, "listings")
-	}
-	if probes.due(start.Add(length), probes.renewals, false) == nil {
-		t.Error("a waiter was not probed")
+	c.subscribe(span{key: "held"}, nil).relax()
+	expect(false, "for a connection without the watch stream")
+	c.watches.link.Store(l)
+	expect(true, "for a holder")
+	observer := c.subscribe(span{key: "leader"}, nil)
+	expect(false, "beside an observer")
+	observer.close()
+	expect(true, "after the observer has left")
+	l.users++
+	expect(false, "beside a waiter")
+}
+
+func TestAnIdleHolderLeavesASilentMemberWithinTheGuaranteedTime(t *testing.T) {
+	const guaranteed, failover = 10 * time.Second, 2 * time.Second
+	if idlePause+defaultPatience+failover > guaranteed || idlePause%probePause != 0 {
+		t.Error("a probe follows the previous one after", idlePause)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/bits"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 
 const (
 	upkeepPause = 500 * time.Millisecond
-	listAge     = 3 * time.Second // before which the member list is not read again
+	listAge     = idlePause + upkeepPause // after which the member list is read again, unless a probe has read it
 )
 
 // background lets the member delay a renewal, so that it shares a sync with others.
@@ -28,6 +27,7 @@ var background = grpc.PerRPCCredentials(headers{"kvd-background": "true"})
 type upkeep struct {
 	leases   int
 	running  bool
+	listed   time.Time
 	loginDue time.Time // zero: the token of the etcd client is not known yet
 }
 
@@ -42,7 +42,6 @@ func (s *Session) keepAlive(sent instant) {
 	for err == nil && c.resting.wait(ctx, sent.Time, s.ttl/3) {
 		if sent, err = s.renew(ctx, sent.Add(s.validity())); err == nil {
 			s.extend(sent)
-			c.renewed.Add(1)
 		}
 	}
 	if c.open.Err() != nil {
@@ -122,16 +121,18 @@ func (c *Client) countLeases(n int) {
 
 // keepUp ignores rejections, because the renewals report those that matter.
 func (c *Client) keepUp() {
-	probes := newIdleProbes(time.Now(), c.renewed.Load())
 	for sleep(c.open, upkeepPause) {
 		c.mu.Lock()
 		u, now := &c.upkeep, time.Now()
 		u.running = u.leases > 0
 		running := u.running
 		login := running && c.source.hasPassword() && now.After(u.loginDue)
-		isProbed := c.current != nil && slices.ContainsFunc(c.current.links, func(l *link) bool { return l.lane.waits() })
+		list := running && now.Sub(u.listed) > listAge
 		if login {
 			u.loginDue = now.Add(anyPatience) // a rejected password is not repeated
+		}
+		if list {
+			u.listed = now
 		}
 		c.mu.Unlock()
 		if !running {
@@ -141,10 +142,8 @@ func (c *Client) keepUp() {
 		if login {
 			_ = c.retry(ctx, laneUpkeep, anyPatience, (*attempt).login)
 		}
-		if !isProbed && now.Sub(probes.last) >= listAge {
-			if list := probes.due(now, c.renewed.Load(), true); list != nil {
-				_ = c.retry(ctx, laneUpkeep, anyPatience, list)
-			}
+		if list {
+			_ = c.retry(ctx, laneUpkeep, anyPatience, (*attempt).listMembers)
 		}
 		cancel()
 	}
