@@ -86,7 +86,10 @@ static void take_length(struct web_request *web, struct slice value)
     int64_t length = 0;
 
     for (size_t i = 0; i < value.len && i < LENGTH_MAX; i++) {
-        web->malformed |= !isdigit(value.ptr[i]);
+        if (!isdigit(value.ptr[i])) {
+            web->malformed = true;
+            return;
+        }
         length = 10 * length + (value.ptr[i] - '0');
     }
     web->malformed |= value.len == 0 || value.len > LENGTH_MAX ||

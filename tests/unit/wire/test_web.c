@@ -71,6 +71,7 @@ Test(web, a_body_must_have_its_declared_length)
         {"6", "12345", "body 6|12345|closed|", NGHTTP2_PROTOCOL_ERROR},
         {"5x", "12345", "", NGHTTP2_PROTOCOL_ERROR},
         {"1234567890123456789", "1", "", NGHTTP2_PROTOCOL_ERROR},
+        {"\xffzzzzzzzzzzzzzzzzz", "1", "", NGHTTP2_PROTOCOL_ERROR},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
