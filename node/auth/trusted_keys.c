@@ -96,6 +96,7 @@ static const char *text_of(const json_t *jwk, const char *name)
 
 static bool get_number(const json_t *jwk, const char *name, struct buf *out)
 {
+    buf_close(out); /* an attempt at another key type may have filled it */
     *out = (struct buf)BUF_INIT(NUMBER_MAX);
     return text_of(jwk, name)[0] != '\0' && strlen(text_of(jwk, name)) <= NUMBER_MAX &&
            jws_decode(slice_str(text_of(jwk, name)), out);
