@@ -4,6 +4,7 @@
 
 FROM --platform=$BUILDPLATFORM debian:trixie-slim AS build
 ARG TARGETARCH
+ARG SOURCE_DATE_EPOCH
 COPY . /kvd
 WORKDIR /kvd
 RUN deploy/deps --arch $TARGETARCH build static

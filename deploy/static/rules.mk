@@ -13,10 +13,11 @@ STATIC_UV    = $(if $(wildcard $(STATIC_LIB)/libuv_a.a),-luv_a,-luv)
 STATIC_THIRD = $(patsubst -luv,$(STATIC_UV),$(filter-out -lsystemd -lpopt,$(THIRD))) -lm \
                $(shell sed -n 's/^Libs.private://p' $(STATIC_LIB)/pkgconfig/libcrypto.pc)
 
+# The locale would change the order of files, and with it the programs.
 .PHONY: static static-stage static-libraries
 static: dist ## build an archive of static programs for any Linux, in build/archives [ARCH=arm64]
 	@deploy/deps --arch $(STATIC_ARCH) build static
-	@$(MAKE) --no-print-directory static-stage STATIC_STAGE=$(B)/static-stage \
+	@LC_ALL=C $(MAKE) --no-print-directory static-stage STATIC_STAGE=$(B)/static-stage \
 	    $(if $(filter-out $(NATIVE_ARCH),$(STATIC_ARCH)),$(STATIC_CROSS))
 	@deploy/static/archive $(B)/static-stage $(DIST) $(B)/archives/kvd-$(VERSION)-static-$(STATIC_CPU)
 
@@ -25,6 +26,8 @@ static-stage: $(STATIC)/kvd $(STATIC)/kvctl
 	@$(MAKE) -s install-programs PROGRAMS=$(STATIC) DESTDIR=$(STATIC_STAGE) \
 	    PREFIX=/usr/local SYSCONFDIR=/etc
 	@cp -R $(addprefix $(STATIC)/libraries/,packages sources) $(STATIC_STAGE)
+	@deploy/static/sbom $(VERSION) $(B) $(CODEMIRROR)/lib/codemirror.js $(LLHTTP_SRC) \
+	    >$(STATIC_STAGE)/sbom.cdx.json
 
 $(STATIC)/libraries/packages: static-libraries
 	@ARCH=$(STATIC_ARCH) CC='$(CC)' AR='$(AR)' deploy/static/libraries $(@D)
@@ -37,5 +40,5 @@ $(STATIC)/kvd $(STATIC)/kvctl: $(call obj,rel,$(wildcard deploy/static/*.c)) \
     $(STATIC)/libraries/packages deploy/static/rules.mk
 	@$(if $(Q),echo "  LINK  $@")
 	$(Q)$(CC) $(if $(filter lto,$(DAEMON)),$(WHOLE),$(RELEASE)) $(LINKING:-pie=-static-pie) -s \
-	    -Wl,-z,noexecstack $(CFLAGS) $(LDFLAGS) -o $@ $(filter %.o %.a,$^) \
+	    -Wl,-z,noexecstack,-Map=$@.map $(CFLAGS) $(LDFLAGS) -o $@ $(filter %.o %.a,$^) \
 	    -L$(STATIC)/libraries $(STATIC_THIRD) 2>$@.log || { cat $@.log >&2; exit 1; }
