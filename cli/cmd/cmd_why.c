@@ -221,7 +221,7 @@ const struct command command_why = {
         "Exits with code 4 if NAME is not held and the journals record no loss.\n"
         "Requires read permission on the lock's keys.\n\n"
         "Example:\n"
-        "  kvctl why cron/report\n",
+        "  kvctl why /locks/app/cron/report\n",
     .output = OUTPUT_NO_TABLE,
     .options_size = 1,
     .args_min = 1,

@@ -3,7 +3,7 @@
  *
  *   leader ELECTION MY-NAME SECONDS
  *
- * For example, after kvctl login: leader /app/scheduler host1 60 */
+ * For example, after kvctl login: leader /locks/app/scheduler host1 60 */
 #include <kvd.h>
 #include <stdio.h>
 #include <stdlib.h>
