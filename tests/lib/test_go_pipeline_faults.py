@@ -1,5 +1,5 @@
 #!/usr/bin/env tests/tools/python
-"""Writes on the Go package's stream through 200 kills, and through a change of versions."""
+"""Writes on the Go package's stream through many kills, and through a change of versions."""
 
 import os
 
@@ -13,7 +13,7 @@ from tests.lib.pipeline_case import WRITERS, PipelineCase
 STAGE = 3
 NEEDS = ["servers", "released-last"]
 
-KILLS = int(os.environ.get("PIPELINE_KILLS", "200"))
+KILLS = 200 if os.environ.get("LONG") else 50
 
 
 def setUpModule():
