@@ -1,6 +1,6 @@
 /* Fuzzes the untrusted input of --token-issuers: arbitrary tokens, arbitrary claims with
- * a valid signature (which must yield a user or a rejection), and key files. The first
- * byte selects the kind. */
+ * a valid signature (which must yield a user or a rejection), key files, and tokens
+ * given as their plain parts. The first byte selects the kind. */
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 #include "node/auth/issuers.h"
 #include "node/auth/jws.h"
 #include "node/auth/trusted_keys.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/fuzz_jws.h"
 
 #define NOW_S 1700000000
 
@@ -26,6 +26,12 @@ static int new_file(char *path, struct slice text)
     return fd;
 }
 
+static void write_public(FILE *file, EVP_PKEY *pair)
+{
+    CHECK(PEM_write_PUBKEY(file, pair) == 1);
+    EVP_PKEY_free(pair);
+}
+
 static void open_issuers(void)
 {
     static char key_path[] = "/tmp/fuzz-issuers-key-XXXXXX";
@@ -34,7 +40,10 @@ static void open_issuers(void)
     FILE *file = fdopen(new_file(key_path, slice_str("")), "w");
 
     key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
-    CHECK(file != NULL && PEM_write_PUBKEY(file, key) == 1 && fclose(file) == 0);
+    CHECK(file != NULL && PEM_write_PUBKEY(file, key) == 1);
+    write_public(file, EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256"));
+    write_public(file, EVP_PKEY_Q_keygen(NULL, NULL, "RSA", (size_t)2048));
+    CHECK(fclose(file) == 0);
     snprintf(text, sizeof(text),
              "- issuer: a\n  audience: b\n  keys: %s\n  user: c.d\n  prefix: p\n"
              "  users: [{claim: e, value: 'f*', user: root}]\n",
@@ -74,6 +83,14 @@ static void signed_claims(struct slice bytes)
     buf_close(&token);
 }
 
+static void plain_parts(struct slice bytes)
+{
+    char *token = fuzz_jws(bytes);
+
+    check(token);
+    free(token);
+}
+
 static void key_file(struct slice bytes)
 {
     char path[] = "/tmp/fuzz-issuers-jwks-XXXXXX";
@@ -89,7 +106,8 @@ static void key_file(struct slice bytes)
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
 {
-    static void (*const targets[])(struct slice bytes) = {raw, signed_claims, key_file};
+    static void (*const targets[])(struct slice bytes) = {raw, signed_claims, key_file,
+                                                          plain_parts};
     struct fuzz in = fuzz_of(bytes, len);
     struct slice first = fuzz_bytes(&in, 1);
 

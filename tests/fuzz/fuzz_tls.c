@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/key_id.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/tls/tls.h"
@@ -50,7 +51,8 @@ struct story {
     struct buf wire;  /* from the client, held back */
     struct buf reply; /* to the client */
     struct voice up, down;
-    bool over;   /* the server was told the end */
+    bool over; /* the server was told the end */
+    bool enrolls;
     bool harmed; /* bytes were changed, or a side has left: not all need arrive */
     bool paused; /* the server reads nothing */
 };
@@ -190,7 +192,9 @@ static void on_received(void *owner, struct slice bytes)
     CHECK(!story.over && !story.paused && story.above != NULL);
     CHECK(bytes.len > 0);
     hear(&story.up, bytes);
-    CHECK(strcmp(net()->peer_name(story.above), "root") == 0);
+    CHECK(net()->peer_key(story.above)->enrolling == story.enrolls);
+    CHECK(story.enrolls ? net()->peer_name(story.above) == NULL
+                        : strcmp(net()->peer_name(story.above), "root") == 0);
     CHECK(!net()->peer_is(story.above, "localhost"));
 }
 
@@ -459,17 +463,24 @@ static void prepare(void)
     issued_free(&client);
 }
 
-static void begin(int version)
+/* A client that enrolls offers a protocol of its own to a managed member. */
+static void begin(int version, bool enrolls)
 {
+    static const uint8_t protocols[] = "\x02h2\x0a" ENROLL_ALPN;
+
     random_state = 1;
     env.net = &below_net;
     story = (struct story){.wire = BUF_INIT(4 * MIB), .reply = BUF_INIT(4 * MIB)};
+    story.enrolls = enrolls;
+    config.client_tls.managed = enrolls;
     CHECK(tls_open(&story.tls, &config, &env, NULL) == 0);
     story.above = tls_stream_accepted(story.tls, NET_TLS_CLIENT, &story.below);
     net()->attach(story.above, &server_events, NULL);
 
     story.client = SSL_new(client_terms);
     CHECK(SSL_set_max_proto_version(story.client, version) == 1);
+    CHECK(!enrolls ||
+          SSL_set_alpn_protos(story.client, protocols, sizeof(protocols) - 1) == 0);
     SSL_set_bio(story.client, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     BIO_set_mem_eof_return(SSL_get_rbio(story.client), -1);
     SSL_set_connect_state(story.client);
@@ -498,11 +509,12 @@ static void end(void)
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
 {
     struct fuzz in = fuzz_of(bytes, len);
+    uint8_t first = fuzz_byte(&in);
 
     if (client_terms == NULL) {
         prepare();
     }
-    begin(fuzz_byte(&in) % 2 == 0 ? TLS1_3_VERSION : TLS1_2_VERSION);
+    begin(first % 2 == 0 ? TLS1_3_VERSION : TLS1_2_VERSION, (first & 2) != 0);
     for (int i = 0; i < STEPS_MAX && fuzz_more(&in); i++) {
         step(&in);
     }

@@ -7,15 +7,18 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "node/auth/jws.h"
 #include "node/auth/password.h"
 #include "node/auth/token_signer.h"
 #include "node/auth/tokens.h"
 #include "node/config/config_token.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/fuzz_jws.h"
 
-#define NOW_S 1700000000
+#define NOW_S  1700000000
+#define SECRET "0123456789abcdef0123456789abcdef"
 
 static struct signer *signer;
+static EVP_PKEY *secret;
 
 /* A secret that the fuzzer may know: what is signed with it is then all its own. */
 static void open_signer(void)
@@ -26,10 +29,12 @@ static void open_signer(void)
     int fd = mkstemp(path);
 
     CHECK(fd >= 0);
-    CHECK(write(fd, "0123456789abcdef0123456789abcdef", 32) == 32);
+    CHECK(write(fd, SECRET, 32) == 32);
     close(fd);
     CHECK(signer_open(&signer, &config, NULL) == 0);
     unlink(path);
+    secret =
+        EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, (const uint8_t *)SECRET, 32);
 }
 
 static void shown(const char *text)
@@ -60,6 +65,24 @@ static void check(const char *text)
     }
 }
 
+static void plain_parts(const char *text)
+{
+    char *token = fuzz_jws(slice_str(text));
+
+    check(token);
+    free(token);
+}
+
+static void signed_claims(const char *text)
+{
+    struct buf token = BUF_INIT(2 * strlen(text) + SIGNER_TOKEN_MAX);
+
+    CHECK(jws_sign(jws_find("HS256"), secret, slice_str(text), &token));
+    CHECK(buf_append(&token, "", 1) == 0);
+    check((const char *)buf_slice(&token).ptr);
+    buf_close(&token);
+}
+
 static void option(const char *text)
 {
     struct config_token token = {0};
@@ -72,7 +95,8 @@ static void option(const char *text)
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
 {
-    static void (*const targets[])(const char *text) = {shown, check, option};
+    static void (*const targets[])(const char *text) = {shown, check, option, plain_parts,
+                                                        signed_claims};
     struct fuzz in = fuzz_of(bytes, len);
     struct slice first = fuzz_bytes(&in, 1);
     char *text = mem_alloc(in.left.len + 1);
