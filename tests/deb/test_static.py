@@ -1,6 +1,7 @@
 #!/usr/bin/env tests/tools/python
 """The static archive in a root directory that has no library. A static BusyBox runs the jobs."""
 
+import json
 import os
 import pathlib
 import re
@@ -10,6 +11,7 @@ import subprocess
 import tarfile
 import tempfile
 import unittest
+import urllib.parse
 
 from tests.harness import ROOT, names, report, static
 from tests.harness.cluster import WORK
@@ -123,6 +125,13 @@ class Static(unittest.TestCase):
         for name in ("kvd", "kvctl"):
             headers = must("readelf", "-lW", self.root / "bin" / name)
             self.assertRegex(headers, r"type is DYN[\s\S]*GNU_STACK .* RW [\s\S]*GNU_RELRO")
+
+    def test_the_sbom_lists_the_libraries_of_the_notice(self):
+        doc = self.root / "share/doc/kvd"
+        listed = {urllib.parse.unquote(item["purl"]).split("upstream=")[1].replace("@", "=")
+                  for item in json.loads((doc / "sbom.cdx.json").read_text())["components"]}
+        noticed = set(re.findall(r"(?m)^\S+ (\S+=\S+)$", (doc / "NOTICE").read_text()))
+        self.assertEqual({name for name in listed if not name.startswith("gcc-")}, noticed)
 
     def test_the_notices_and_sources_match(self):
         doc = self.root / "share/doc/kvd"
