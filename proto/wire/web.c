@@ -161,10 +161,12 @@ void web_begin(struct wire_call *call, bool whole)
         call_reset(call, NGHTTP2_PROTOCOL_ERROR);
         return;
     }
-    buf_printf(&head, "%s %.*s HTTP/1.0\r\n%.*s",
-               web->method[0] != '\0' ? web->method : "POST", (int)target.len,
-               (const char *)target.ptr, (int)fields.len,
-               fields.len > 0 ? (const char *)fields.ptr : "");
+    buf_reserve(&head, head.max); /* growing would leave copies of a token */
+    buf_printf(&head, "%s ", web->method[0] != '\0' ? web->method : "POST");
+    add(web, &head, target);
+    add(web, &head, slice_str(" HTTP/1.0\r\n"));
+    add(web, &head, fields);
+    CHECK(!web->malformed); /* head has room for all of it */
     call->announced =
         wire->events.web->asked(wire->owner, call, buf_slice(&head), call->body_left);
     if (!call->announced) {

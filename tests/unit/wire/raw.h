@@ -34,7 +34,7 @@ struct raw {
     char goaway_text[64];
     char headers[2048]; /* "name=value;" of the last header list */
     char body[64];      /* the beginning of the last DATA */
-    char web[1024];     /* what was told of requests that are no calls */
+    char web[4096];     /* what was told of requests that are no calls */
     struct wire_call *asked;
     struct wire_memory memory;
 };

@@ -42,6 +42,24 @@ Test(web, a_request_is_delivered_and_answered)
     raw_close(raw);
 }
 
+Test(web, a_long_target_and_long_fields_are_delivered)
+{
+    struct raw *raw = raw_open();
+    char text[1101] = "/";
+    struct buf block;
+
+    memset(text + 1, 'a', sizeof(text) - 2);
+    block = block_of("GET", text);
+    block_text(&block, "cookie", text);
+    ask(raw, &block, END_STREAM);
+
+    cr_assert_eq(raw->reset, UINT32_MAX);
+    cr_assert_eq(strstr(raw->web, text), raw->web + strlen("GET "));
+    cr_assert_not_null(strstr(strstr(raw->web, "cookie: "), text));
+    cr_assert_not_null(strstr(raw->web, "a\r\n|body 0|whole|"));
+    raw_close(raw);
+}
+
 Test(web, a_host_field_is_dropped_only_if_it_repeats_the_authority)
 {
     struct raw *raw = raw_open();
