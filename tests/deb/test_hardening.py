@@ -12,7 +12,7 @@ import unittest
 from tests.harness import ROOT, report
 
 STAGE = 2
-NEEDS = []
+NEEDS = []  # type: list[str]
 
 # Only level 3 knows the buffer's size. The copy runs on a coroutine's stack, between switches.
 PROBE = r"""

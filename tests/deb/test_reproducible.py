@@ -16,7 +16,7 @@ import unittest
 from tests.harness import ROOT, report
 
 STAGE = 3
-NEEDS = []
+NEEDS = []  # type: list[str]
 
 WORK = pathlib.Path(ROOT, "build/reproducible")
 JOBS = max(1, len(os.sched_getaffinity(0)) // 2)
