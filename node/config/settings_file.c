@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/buf_printf.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/yaml_input.h"
@@ -362,7 +361,8 @@ static void quote_line(const char *line, size_t len, struct buf *out)
     while (at < end && (*at == ' ' || *at == '\t')) {
         at++;
     }
-    buf_printf(out, "%.*s: ", (int)name, line);
+    buf_append(out, line, name);
+    buf_append(out, ": ", 2);
     if (at == end || strchr("'\"[#\r", *at) != NULL) {
         buf_append(out, at, (size_t)(end - at));
         return;

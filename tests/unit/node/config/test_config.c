@@ -180,6 +180,18 @@ Test(config, flag_wins_over_environment_over_file)
     cr_assert_str_eq(config.data_dir, "from-flag.kvd");
 }
 
+Test(config, a_very_long_name_in_the_file_is_an_error)
+{
+    char text[2000 + sizeof(": 1\n")];
+
+    memset(text, 'a', 2000);
+    strcpy(text + 2000, ": 1\n");
+    write_file(text);
+
+    cr_assert_neq(parse("--config-file " FILE_PATH), 0);
+    cr_assert_not_null(strstr(error.text, FILE_PATH), "%s", error.text);
+}
+
 Test(config, etcd_variables_are_a_fallback)
 {
     cr_assert_eq(parse_in("", "ETCD_DATA_DIR=/var/lib/x ETCD_ENABLE_V2=false"), 0);
