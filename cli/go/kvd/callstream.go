@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -98,12 +99,16 @@ func (s *callStream) run() (wasIdle bool) {
 
 // invoke returns errNotSent if the call is too large, or the stream cannot take it.
 func (s *callStream) invoke(ctx context.Context, call *keyCall, token string) error {
+	size := proto.Size(messageOf(call.req))
+	if size+len(token)+len(call.requestID)+len(call.fence) > maxItem {
+		return errNotSent
+	}
 	id, ok := s.takeID(ctx)
 	if !ok {
 		return errNotSent
 	}
 	own := &streamCall{done: make(chan error, 1)}
-	if item := encodeCall(ctx, id, call, token); item == nil || !s.begin(id, own, item) {
+	if item := encodeCall(ctx, id, call, size, token); item == nil || !s.begin(id, own, item) {
 		s.free <- id
 		return errNotSent
 	}

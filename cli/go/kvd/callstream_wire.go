@@ -50,14 +50,9 @@ func appendHead(to []byte, field protowire.Number, size int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(to, field, protowire.BytesType), uint64(size))
 }
 
-// encodeCall returns a Request with one Call, or nil if the call is too large for the stream. Such messages
-// can be concatenated.
-func encodeCall(ctx context.Context, id uint32, call *keyCall, token string) []byte {
-	req := messageOf(call.req)
-	size := proto.Size(req)
-	if size+len(token)+len(call.requestID)+len(call.fence) > maxItem {
-		return nil
-	}
+// encodeCall returns a Request with one Call, or nil if it cannot be encoded. Such messages can be
+// concatenated. size is that of the call's request.
+func encodeCall(ctx context.Context, id uint32, call *keyCall, size int, token string) []byte {
 	var buffer [512]byte
 	fields := appendNumber(appendNumber(buffer[:0], 1, uint64(id)), 2, streamMethods[call.method])
 	if deadline, ok := ctx.Deadline(); ok {
@@ -66,7 +61,7 @@ func encodeCall(ctx context.Context, id uint32, call *keyCall, token string) []b
 	fields = appendBytes(appendBytes(appendBytes(fields, 5, token), 6, call.requestID), 7, call.fence)
 	fields = appendHead(fields, 3, size)
 	message := append(appendHead(make([]byte, 0, len(fields)+size+3), 1, len(fields)+size), fields...)
-	message, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(message, req)
+	message, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(message, messageOf(call.req))
 	if err != nil {
 		return nil
 	}

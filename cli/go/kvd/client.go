@@ -6,7 +6,7 @@
 //		return err
 //	}
 //	defer client.Close()
-//	lock, err := client.Lock(ctx, "/app/locks/deploy")
+//	lock, err := client.Lock(ctx, "/locks/app/deploy")
 //	if err != nil {
 //		return err
 //	}
