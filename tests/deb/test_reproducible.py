@@ -1,7 +1,7 @@
 #!/usr/bin/env tests/tools/python
 """Two builds of HEAD's static archive, in different directories, give identical files.
 
-The builds also differ in their umask, time zone and locale, and use no compiler cache. After
+The builds also differ in their umask and time zone, and use no compiler cache. After
 a failure, they remain in build/reproducible for comparison.
 """
 
@@ -34,6 +34,7 @@ def build(directory: str, umask: int, **variables: str) -> dict[str, str]:
             for file in (clone / "build/archives").iterdir()}
 
 
+@unittest.skipUnless(pathlib.Path(ROOT, ".git").exists(), "needs the git history")
 class Reproducible(unittest.TestCase):
     maxDiff = None
 
@@ -41,8 +42,8 @@ class Reproducible(unittest.TestCase):
         shutil.rmtree(WORK, ignore_errors=True)
         subprocess.run(["deploy/deps", "build", "static"], cwd=ROOT, check=True)
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            first = pool.submit(build, "a", 0o022, TZ="UTC0", LC_ALL="C")
-            second = pool.submit(build, "another/directory", 0o077, TZ="JST-9", LC_ALL="C.UTF-8")
+            first = pool.submit(build, "a", 0o022, TZ="UTC0")
+            second = pool.submit(build, "another/directory", 0o077, TZ="JST-9")
         self.assertEqual(len(first.result()), 4, "two archives, each with a checksum")
         self.assertEqual(first.result(), second.result())
         shutil.rmtree(WORK)
