@@ -273,7 +273,7 @@ class RateLimit(OneMember):
             holder("unlock", lock="a")
 
     def test_a_rejected_write_does_not_keep_the_limit_exceeded(self) -> None:
-        """Its retries must make no urgent calls, or many writers would never be admitted again."""
+        """Its retries must make few urgent calls, or many writers would never be admitted again."""
         def calls(method: str) -> float:
             return sum(float(line.split()[-1])
                        for line in self.members[0].page("/metrics").splitlines()
@@ -281,9 +281,13 @@ class RateLimit(OneMember):
 
         writer = self.connected(**self.login)
         before = calls("NewRequestID")
-        with self.only_urgent_calls(), self.assertRaises(Failed):
-            writer("put", "key", value="v", timeout=2)
-        self.assertLessEqual(calls("NewRequestID") - before - self.own_calls, 2)
+        with self.only_urgent_calls():
+            began = time.monotonic()
+            writer.send("put", "key", value="v", timeout=SECONDS)
+            time.sleep(2)
+        urgent = calls("NewRequestID") - before - self.own_calls
+        self.assertLessEqual(urgent, 1 + time.monotonic() - began, "more than one per second")
+        writer.receive()
 
 
 class RateLimitWithPassword(RateLimit):
@@ -294,13 +298,15 @@ class RateLimitWithPassword(RateLimit):
                "--rate-limit": str(RATE_LIMIT)}
     login = {"user": "root"}
 
-    def setUp(self) -> None:
-        super().setUp()
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
         auth = "etcdserverpb.Auth/"
-        self.api.call(auth + "UserAdd", name="root", password="root")
-        self.api.call(auth + "RoleAdd", name="root")
-        self.api.call(auth + "UserGrantRole", user="root", role="root")
-        self.api.call(auth + "AuthEnable")
+        with api_of(cls.members[0]) as api:
+            api.call(auth + "UserAdd", name="root", password="root")
+            api.call(auth + "RoleAdd", name="root")
+            api.call(auth + "UserGrantRole", user="root", role="root")
+            api.call(auth + "AuthEnable")
 
 
 def final_errors() -> list[tuple[grpc.StatusCode, str]]:

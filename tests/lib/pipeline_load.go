@@ -70,8 +70,8 @@ type driver struct {
 	written sync.Map
 }
 
-// write makes the nth write of a key that nobody else writes. A write that was applied twice, or was lost,
-// shows in the version that the next one finds.
+// write makes the nth write of a key that nobody else writes. A write that was applied twice,
+// or was lost, shows in the version that the next one finds.
 func (d *driver) write(key string, n int64, size int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -119,7 +119,8 @@ func (d *driver) start(c command) {
 	}
 }
 
-// progress returns when the writers have made so many more calls. It reports whether most used the stream.
+// progress returns when the writers have made so many more calls. It reports whether most
+// used the stream.
 func (d *driver) progress(n int64) (streamed bool, err error) {
 	unary, before := d.measure(), d.calls.Load()
 	for deadline := time.Now().Add(patience); d.calls.Load() < before+n; time.Sleep(time.Millisecond) {
