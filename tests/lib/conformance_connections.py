@@ -255,6 +255,7 @@ class RateLimit(OneMember):
                 overdraw()
 
         over, thread = threading.Event(), threading.Thread(target=keep_overdrawn)
+        self.addCleanup(time.sleep, 1.5)  # repays it, because the next test has the same member
         overdraw()
         thread.start()
         try:
