@@ -26,7 +26,6 @@ struct pipeline_item {
 /* The replies of one message. They borrow from the items' calls. */
 struct batch {
     size_t n;
-    struct pipeline_item *items[BATCH_REPLIES];
     Kvd__Pipeline__Reply replies[BATCH_REPLIES];
     Kvd__Pipeline__Reply *pointers[BATCH_REPLIES];
 };
@@ -218,15 +217,15 @@ static void fill_batch(struct pipeline *p, struct batch *batch)
         list_add_tail(&p->items, &item->link);
         if (fill_reply(item, reply)) {
             bytes += reply->part.len;
-            batch->items[batch->n] = item;
             batch->pointers[batch->n++] = reply;
         }
     }
 }
 
-static void consume_reply(struct pipeline *p, struct pipeline_item *item,
-                          const Kvd__Pipeline__Reply *reply)
+static void consume_reply(struct pipeline *p, const Kvd__Pipeline__Reply *reply)
 {
+    struct pipeline_item *item = p->by_id[reply->id];
+
     if (reply->part.len > 0) {
         wire_drop(item->call, reply->part.len);
     }
@@ -254,7 +253,7 @@ static bool send_batch(struct pipeline *p)
         return false;
     }
     for (size_t i = 0; i < batch.n; i++) {
-        consume_reply(p, batch.items[i], &batch.replies[i]);
+        consume_reply(p, &batch.replies[i]);
     }
     return true;
 }

@@ -198,15 +198,18 @@ func (ms *members) learn(configured []string, source *member, tls bool, listed *
 
 func advertises(listed *pb.MemberListResponse, endpoint string) bool {
 	return slices.ContainsFunc(listed.Members, func(entry *pb.Member) bool {
-		return !entry.IsLearner && slices.ContainsFunc(entry.ClientURLs,
-			func(one string) bool { return address(one) == address(endpoint) })
+		return !entry.IsLearner && hasClientURL(entry, endpoint)
 	})
+}
+
+func hasClientURL(entry *pb.Member, endpoint string) bool {
+	return slices.ContainsFunc(entry.ClientURLs, func(one string) bool { return address(one) == address(endpoint) })
 }
 
 // advertisers returns the IDs of the members that have the endpoint as a client URL.
 func advertisers(listed *pb.MemberListResponse, endpoint string) (ids []uint64) {
 	for _, entry := range listed.Members {
-		if slices.ContainsFunc(entry.ClientURLs, func(one string) bool { return address(one) == address(endpoint) }) {
+		if hasClientURL(entry, endpoint) {
 			ids = append(ids, entry.ID)
 		}
 	}

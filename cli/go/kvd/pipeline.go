@@ -31,11 +31,12 @@ type keyCall struct {
 	method           string
 	req, res         any
 	opts             []grpc.CallOption
-	isWrite          bool
 	requestID, fence string // of a write, or empty
 	sent             bool   // the request may have reached the member
 	received         int    // bytes of the response, if it came on the stream
 }
+
+func (call *keyCall) isWrite() bool { return call.method != rangeMethod }
 
 // pipeline belongs to a connection of laneCalls, in a client from Connect.
 type pipeline struct {
@@ -59,7 +60,7 @@ func (a *attempt) invokeKey(ctx context.Context, call *keyCall) error {
 }
 
 func (l *link) invokeUnary(ctx context.Context, call *keyCall) error {
-	if !call.isWrite {
+	if !call.isWrite() {
 		return l.invoke(ctx, call.method, call.req, call.res, call.opts...)
 	}
 	var reached peer.Peer // stays empty if the request was not sent
@@ -87,7 +88,7 @@ func suitsStream(ctx context.Context, call *keyCall) bool {
 	if read, ok := call.req.(*pb.RangeRequest); ok && len(read.RangeEnd) > 0 {
 		return false
 	}
-	if len(call.opts) > 0 || call.isWrite && call.requestID == "" {
+	if len(call.opts) > 0 || call.isWrite() && call.requestID == "" {
 		return false
 	}
 	own, _ := metadata.FromOutgoingContext(ctx)
@@ -109,7 +110,7 @@ func (p *pipeline) invoke(ctx context.Context, call *keyCall) error {
 	if !ok {
 		return errNotSent // a unary call logs in
 	}
-	err := s.invoke(ctx, call, token.String())
+	err := s.invoke(ctx, call, token.textOrEmpty())
 	if err != errNotSent {
 		p.login.note(token, err)
 	}

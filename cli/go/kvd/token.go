@@ -15,8 +15,7 @@ import (
 // authToken has no text while authentication is disabled.
 type authToken struct{ user, text string }
 
-// String accepts nil.
-func (t *authToken) String() string {
+func (t *authToken) textOrEmpty() string {
 	if t == nil {
 		return ""
 	}

@@ -43,7 +43,7 @@ func (c *Client) write(ctx context.Context, method, fence string, req, res any, 
 		if id != "" {
 			callCtx = a.ctx
 		}
-		call := keyCall{method: method, req: req, res: res, opts: opts, isWrite: true, requestID: id, fence: fence}
+		call := keyCall{method: method, req: req, res: res, opts: opts, requestID: id, fence: fence}
 		err = a.invokeKey(callCtx, &call)
 		if err == nil {
 			return nil
