@@ -255,6 +255,13 @@ class Member:
         assert values, "%s has no metric %s" % (self.name, name)
         return sum(values)
 
+    def calls(self, method, code=None):
+        """How many gRPC calls of a method have begun, or have ended with that code."""
+        name = "grpc_server_%s_total{" % ("handled" if code else "started")
+        labels = ['"%s"' % label for label in (method, code) if label]
+        return sum(float(line.rsplit(" ", 1)[1]) for line in self.page("/metrics").splitlines()
+                   if line.startswith(name) and all(label in line for label in labels))
+
 
 class Cluster:
     """Some members that know each other. Use it in a with statement."""

@@ -275,11 +275,7 @@ class RateLimit(OneMember):
 
     def test_a_rejected_write_does_not_keep_the_limit_exceeded(self) -> None:
         """Its retries must make few urgent calls, or many writers would never be admitted again."""
-        def calls(method: str) -> float:
-            return sum(float(line.split()[-1])
-                       for line in self.members[0].page("/metrics").splitlines()
-                       if line.startswith("grpc_server_started_total") and f'"{method}"' in line)
-
+        calls = self.members[0].calls
         writer = self.connected(**self.login)
         before = calls("NewRequestID")
         with self.only_urgent_calls():

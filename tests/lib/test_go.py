@@ -34,19 +34,15 @@ class Go(packages.Behavior, unittest.TestCase):
 
 class GoIdleHolder(unittest.TestCase):
     def test_it_lists_the_members_less_often_than_it_renews(self):
-        def calls(method):
-            return sum(float(line.split()[-1]) for line in member.page("/metrics").splitlines()
-                       if line.startswith("grpc_server_started_total") and '"%s"' % method in line)
-
         cluster = self.enterContext(Cluster("go-idle-holder", 1))
         member, = cluster.start_and_wait().members
         driver = drivers.Driver(drivers.GO, [member.endpoint])
         self.addCleanup(driver.close)
         driver("lock", "idle", lock="a", ttl=10)
-        renewals, listings = calls("LeaseKeepAlive"), calls("MemberList")
+        renewals, listings = member.calls("LeaseKeepAlive"), member.calls("MemberList")
         eventually("it has listed the members twice",
-                   lambda: calls("MemberList") >= listings + 2, 60, 0.5)
-        self.assertGreaterEqual(calls("LeaseKeepAlive") - renewals, 2)
+                   lambda: member.calls("MemberList") >= listings + 2, 60, 0.5)
+        self.assertGreaterEqual(member.calls("LeaseKeepAlive") - renewals, 2)
 
 
 class GoUnits(unittest.TestCase):

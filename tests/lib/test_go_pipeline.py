@@ -21,12 +21,6 @@ def setUpModule():
     drivers.build_go("pipeline_load")
 
 
-def handled(member, method, code):
-    return sum(float(line.split()[-1]) for line in member.page("/metrics").splitlines()
-               if line.startswith("grpc_server_handled_total")
-               and '"%s"' % method in line and '"%s"' % code in line)
-
-
 class DistantMember(Member):
     """Its own client URL is 40 ms away."""
 
@@ -52,14 +46,14 @@ class Pipeline(PipelineCase):
         self.cluster.kvctl("role", "revoke-permission", "app", "", "--prefix")
         self.cluster.kvctl("role", "grant-permission", "app", "readwrite", "/app/", "--prefix")
         driver = self.connect(self.cluster.app.contexts_file)
-        puts = handled(member, "Put", "OK")
+        puts = member.calls("Put", "OK")
         self.assertEqual(self.streamed(driver, "put", "/app/key", size=10), {"ok": 20})
         self.assertEqual(self.streamed(driver, "get", "/app/key"), {"10 bytes": 20})
         self.assertEqual(self.streamed(driver, "delete", "/app/key"), {"ok": 20})
         self.assertEqual(self.streamed(driver, "put", "/other", count=10), {DENIED: 10})
         self.assertEqual(self.streamed(driver, "get", "/other", count=10), {DENIED: 10})
-        self.assertEqual(handled(member, "Put", "OK") - puts, 20)
-        self.assertEqual(handled(member, "Put", "PermissionDenied"), 10)
+        self.assertEqual(member.calls("Put", "OK") - puts, 20)
+        self.assertEqual(member.calls("Put", "PermissionDenied"), 10)
         self.assertNotIn("Pipeline", member.page("/metrics"))
 
         def audit():
@@ -119,8 +113,8 @@ class Pipeline(PipelineCase):
         driver = self.connect_to(member.client_url)
         self.open_stream(driver)
         self.assertEqual(driver("put", "/app/key", count=500)["outcomes"], {"ok": 500})
-        self.assertGreater(handled(member, "Put", "ResourceExhausted"), 0)
-        self.assertEqual(handled(member, "Put", "OK"), 500)
+        self.assertGreater(member.calls("Put", "ResourceExhausted"), 0)
+        self.assertEqual(member.calls("Put", "OK"), 500)
 
     def test_a_write_that_times_out_has_an_unknown_outcome(self):
         member = self.start("timeout", 1, None, Cluster)

@@ -7,7 +7,6 @@ import json
 import os
 import pathlib
 import random
-import re
 import shutil
 import signal
 import socket
@@ -297,10 +296,8 @@ class Recipes(Case):
             driver("session", session="s", ttl=600)
             new = cluster.add()
 
-            def lists() -> int:
-                return sum(map(int, re.findall(
-                    r'^grpc_server_handled_total{.*"OK".*"MemberList".*} (\d+)$',
-                    old.page("/metrics"), re.M)))
+            def lists() -> float:
+                return old.calls("MemberList", "OK")
 
             eventually("its URL is published", lambda: new.client_url in
                        kvctl.must([old], "member", "list"), SECONDS)

@@ -2,7 +2,6 @@
 """Sessions and elections of the Go package."""
 
 import os
-import re
 import signal
 import socket
 import subprocess
@@ -110,10 +109,8 @@ class Sessions(Case):
         self.await_queue("evicted", 1)
         second("session", session="s", ttl=600)
 
-        def reads() -> int:
-            return sum(map(int, re.findall(r'^grpc_server_handled_total{.*"OK".*"Range".*} (\d+)$',
-                                           "".join(one.page("/metrics") for one in self.members),
-                                           re.M)))
+        def reads() -> float:
+            return sum(one.calls("Range", "OK") for one in self.members)
 
         before = reads()
         first.send("lock", "evicted", lock="a", ttl=600)
