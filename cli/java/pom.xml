@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>kvd</groupId>
   <artifactId>kvd</artifactId>
-  <version>0.9.0</version>
+  <version>0.10.0</version>
   <description>Locks, fenced writes, live settings and failover for kvd, on jetcd</description>
   <properties>
     <maven.compiler.release>17</maven.compiler.release>

@@ -2,4 +2,4 @@ apiVersion: v2
 name: kvd
 description: A kvd cluster with mutual TLS, authentication and backups
 version: 0.2.0
-appVersion: "0.9.0"
+appVersion: "0.10.0"

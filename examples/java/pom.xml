@@ -14,7 +14,7 @@
       <!-- Run mvn install in cli/java first. -->
       <groupId>kvd</groupId>
       <artifactId>kvd</artifactId>
-      <version>0.9.0</version>
+      <version>0.10.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
