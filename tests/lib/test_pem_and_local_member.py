@@ -102,6 +102,10 @@ class PemFiles(unittest.TestCase):
             self.assertRegex(
                 self.reader.ask(self.member.endpoint, self.ca, path, self.write("bad", content)),
                 f"^error cannot use {re.escape(str(self.dir))}/bad: .*{cause}")
+        unrelated = self.write("chain", certificate + self.issue("p256")[1])
+        self.assertRegex(
+            self.reader.ask(self.member.endpoint, self.ca, unrelated, self.write("key", key)),
+            f"^error cannot use {re.escape(unrelated)}: .*chain is not valid")
         self.assertIn("needs a certificate", self.reader.ask(self.member.endpoint, "-", "-", path))
         self.assertIn("connectPlaintext",
                       self.reader.ask("http://" + self.member.endpoint, self.ca, "-", "-"))
