@@ -20,12 +20,6 @@ import (
 
 const anyTarget = "passthrough:///kvd"
 
-// staticWindows stops gRPC from measuring the bandwidth with a ping after most responses. A stream may
-// then have as much in flight as Linux allows a TCP connection by default.
-func staticWindows() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithStaticStreamWindowSize(4 << 20), grpc.WithStaticConnWindowSize(16 << 20)}
-}
-
 // Connect returns a client with the endpoints, TLS files and user of a context that "kvctl login" or
 // "kvctl context set" has stored. A name with a slash is a directory from "kvctl login --dir", and an
 // empty name selects the context that kvctl would use now. The context and its files are read again
@@ -134,12 +128,12 @@ func (s *contextSource) dial(url string, auth *memberAuth) (*grpc.ClientConn, er
 		security = insecure.NewCredentials()
 	}
 	login := tokenLogin{s, auth}
-	return grpc.NewClient(anyTarget, append(staticWindows(), grpc.WithAuthority(to.authority()),
+	return grpc.NewClient(anyTarget, grpc.WithAuthority(to.authority()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, to.network, to.address)
 		}),
 		grpc.WithTransportCredentials(security), grpc.WithUnaryInterceptor(login.unary),
-		grpc.WithStreamInterceptor(login.stream))...)
+		grpc.WithStreamInterceptor(login.stream))
 }
 
 // invokePlain and openPlain serve the KV methods that the package does not implement itself. They

@@ -23,14 +23,13 @@ func EtcdConfig(name string) (clientv3.Config, error) {
 	current := s.current.Load()
 	// Without pings, the etcd client would keep sending calls to a member that has stopped responding.
 	config := clientv3.Config{Endpoints: current.urls, Username: current.User, Password: current.secret,
-		DialTimeout: 10 * time.Second, DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second,
-		DialOptions: staticWindows()}
+		DialTimeout: 10 * time.Second, DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second}
 	secure := usesTLS(current.urls[0])
 	if slices.ContainsFunc(current.urls, func(url string) bool { return usesTLS(url) != secure }) {
 		return clientv3.Config{}, fmt.Errorf("kvd: context %q: an etcd client cannot mix endpoints with and without TLS", s.name)
 	}
 	if secure {
-		config.DialOptions = append(config.DialOptions, grpc.WithTransportCredentials(current.files))
+		config.DialOptions = []grpc.DialOption{grpc.WithTransportCredentials(current.files)}
 	}
 	return config, nil
 }

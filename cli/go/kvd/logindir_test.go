@@ -61,7 +61,7 @@ func TestEtcdConfigHasTheUserAndNeverDropsTLS(t *testing.T) {
 	t.Setenv("KVCTL_PASSWORD", "secret")
 	storeContext(t, path, fields{"endpoints": "a,b", "user": "app"})
 	config, err := EtcdConfig("")
-	if err != nil || len(config.Endpoints) != 2 || config.Username != "app" || config.Password != "secret" || len(config.DialOptions) != len(staticWindows()) {
+	if err != nil || len(config.Endpoints) != 2 || config.Username != "app" || config.Password != "secret" || config.DialOptions != nil {
 		t.Fatal(config, err)
 	}
 	storeContext(t, path, fields{"endpoints": "http://a,https://b"})
