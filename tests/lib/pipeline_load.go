@@ -103,6 +103,7 @@ func (d *driver) write(key string, n int64, size int) error {
 	return err
 }
 
+// start runs writers, each of which pauses for c.Millis after a write.
 func (d *driver) start(c command) {
 	d.stop.Store(false)
 	for i := range c.Count {
@@ -114,6 +115,7 @@ func (d *driver) start(c command) {
 					return
 				}
 				d.written.Store(key, n)
+				time.Sleep(time.Duration(c.Millis) * time.Millisecond)
 			}
 		})
 	}

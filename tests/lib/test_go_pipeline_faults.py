@@ -1,5 +1,5 @@
 #!/usr/bin/env tests/tools/python
-"""Writes on the Go package's stream through many kills, and through a change of versions."""
+"""Writes on the Go package's stream through kills, recoveries and a change of versions."""
 
 import os
 
@@ -7,8 +7,9 @@ from tests.compat.versions import released_server
 from tests.harness import report
 from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import SERVER
+from tests.harness.relay import RelayedAppCluster
 from tests.lib import drivers
-from tests.lib.pipeline_case import WRITERS, PipelineCase
+from tests.lib.pipeline_case import THREADS, WRITERS, PipelineCase
 
 STAGE = 3
 NEEDS = ["servers", "released-last"]
@@ -24,6 +25,37 @@ class Faults(PipelineCase):
     def test_no_write_is_applied_twice(self):
         self.start("kills")
         self.write_through_faults(["kill"] * KILLS)
+
+    def test_the_stream_is_used_after_a_compaction_and_while_its_member_is_isolated(self) -> None:
+        self.start("isolation", 3, THREADS, RelayedAppCluster)
+        driver = self.connect(self.cluster.app.contexts_file)
+        driver("lock", "/locks/a")
+        driver("start", "/app/", count=WRITERS, size=100, millis=20)
+        member = self.await_streaming(driver)
+        self.cluster.kvctl("compaction", str(member.client.status().header.revision), "--physical")
+        member = self.await_streaming(driver)
+
+        member.isolate()
+        driver("progress", count=10 * WRITERS)
+        self.assertIsNot(self.await_streaming(driver), member)
+        member.relay.cut = False
+        self.cluster.wait_ready()
+        self.assert_written_once(driver)
+        self.assertEqual(self.streamed(driver, "fenced-put", "/app/fenced"), {"ok": 20})
+
+    def test_the_stream_is_used_after_a_restore(self) -> None:
+        self.start("restore", 3, THREADS)
+        driver = self.connect(self.cluster.app.contexts_file)
+        self.assertEqual(self.streamed(driver, "put", "/app/key", size=1), {"ok": 20})
+        backup = self.cluster.folder + "/backup.db"
+        self.cluster.kvctl("snapshot", "save", backup)
+        self.assertEqual(self.streamed(driver, "put", "/app/key", size=2), {"ok": 20})
+
+        self.cluster.restore(backup, "--force")
+        self.assertEqual(self.streamed(driver, "get", "/app/key"), {"1 bytes": 20})
+        driver("start", "/app/", count=WRITERS, size=100)
+        self.await_streaming(driver)
+        self.assert_written_once(driver)
 
     def install(self, server, driver):
         for member in self.cluster.members:
