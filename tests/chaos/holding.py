@@ -22,6 +22,7 @@ from tests.lib import drivers
 TTL = 10
 LOSS_TTL = int(os.environ.get("LOSS_TTL", "20"))
 FAULT_SECONDS = 30
+HANG = "delay_enter=300s"
 
 
 class PlacedMember(ManagedMember):
@@ -80,19 +81,35 @@ class Faults:
             place.set_rules(self, [source + rule])
         self.addCleanup(self.heal)
 
+    def cut_links(self, *members):
+        """The leader keeps a quorum, and stays."""
+        log_sizes = {member: len(member.log_text()) for member in members}
+        self.leader.place.set_rules(self, ["ip saddr %s drop" % one.host for one in members])
+        for member in members:
+            member.place.set_rules(self, ["ip saddr %s drop" % self.leader.host])
+        self.addCleanup(self.heal)
+        for member in members:
+            eventually("the link is closed", lambda: "peer-silent" in member.log_text()[
+                log_sizes[member]:], FAULT_SECONDS)
+        self.cluster.wait_writable(self.leader)
+
     def heal(self):
         for place in (self.clients, *(member.place for member in self.cluster.members)):
             place.set_rules(self)
 
     def delay_syncs(self, members=None, delay="delay_exit=1300ms"):
+        """Returns the processes that cause the delays. Terminating one ends its delay."""
         members = members or self.cluster.members
+        tracers = []
         for member in members:
             log = pathlib.Path(member.log_path + ".trace")
-            log.touch()
-            self.spawn(["strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync", "-e",
-                        "inject=fdatasync:" + delay, "-p", str(member.process.pid)])
+            log.write_bytes(b"")
+            tracers.append(self.spawn([
+                "strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync", "-e",
+                "inject=fdatasync:" + delay, "-p", str(member.process.pid)]))
         for member in members:
             eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
+        return tracers
 
 
 def connection_options(user, endpoints):
@@ -106,9 +123,9 @@ class Jobs(Faults):
 
     cluster_type = PlacedCluster
 
-    def start_job(self, lock, endpoints, ttl):
+    def start_job(self, lock, endpoints, ttl, kvctl=KVCTL):
         app = self.cluster.app
-        job = self.spawn([KVCTL, *connection_options(app, endpoints), "lock", lock, "--ttl",
+        job = self.spawn([kvctl, *connection_options(app, endpoints), "lock", lock, "--ttl",
                           str(ttl), "--", "sh", "-c", "echo started; exec sleep 600"],
                          stdout=subprocess.PIPE,
                          env=dict(app.environment, KVCTL_DIAL_TIMEOUT="", KVCTL_COMMAND_TIMEOUT=""))

@@ -17,7 +17,6 @@ NEEDS = ["servers", "released-last"]
 
 TTL = 20
 SECONDS = 30  # sim majority checks the exact bound
-HANG = "delay_enter=300s"
 
 
 class MemberWithDisk(holding.PlacedMember):
@@ -44,20 +43,8 @@ class ClusterWithDisks(holding.PlacedCluster):
 class Majority(holding.Jobs, unittest.TestCase):
     cluster_type = ClusterWithDisks
 
-    def cut_links(self, *members):
-        """The leader keeps a quorum, and stays."""
-        self.leader.place.set_rules(self, ["ip saddr %s drop" % one.host for one in members])
-        for member in members:
-            member.place.set_rules(self, ["ip saddr %s drop" % self.leader.host])
-        self.addCleanup(self.heal)
-        for member in members:
-            eventually("the link is closed", lambda: "peer-silent" in member.log_text()[
-                self.log_sizes[member]:], SECONDS)
-        self.cluster.wait_writable(self.leader)
-
     def start(self, *arguments, **options):
         super().start(*arguments, **options)
-        self.log_sizes = {member: len(member.log_text()) for member in self.cluster.members}
         self.followers = self.cluster.followers()
 
     def assert_majority_commits(self, majority):
@@ -93,7 +80,7 @@ class Majority(holding.Jobs, unittest.TestCase):
         self.assert_leader_is_replaced(self.followers)
 
     def hang_leader(self):
-        self.delay_syncs([self.leader], HANG)
+        self.delay_syncs([self.leader], holding.HANG)
 
     def test_a_hung_leader_with_a_cut_link(self):
         self.replace_leader(self.hang_leader)

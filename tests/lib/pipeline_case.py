@@ -24,8 +24,8 @@ class PipelineCase(unittest.TestCase):
                    drivers.build_go("pipeline_load")]
         return self.enterContext(contextlib.closing(drivers.Driver(command, [])))
 
-    def connect_to(self, url, **settings):
-        path = self.cluster.folder + "/contexts.json"
+    def connect_to(self, url, name="contexts", **settings):
+        path = "%s/%s.json" % (self.cluster.folder, name)
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"current": "test", "contexts": {"test": dict(settings, endpoints=url)}},
                       file)
