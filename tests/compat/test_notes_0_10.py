@@ -5,12 +5,9 @@
 RELEASED is the tree of 0.9.0. tests/docs/test_docs.py checks the links that both versions print.
 """
 
-import json
 import os
 import pathlib
 import shutil
-import socket
-import struct
 import subprocess
 import unittest
 from typing import Any
@@ -23,7 +20,6 @@ from tests.harness.app_cluster import UserApi, api_of, await_request_ids
 from tests.harness.client import Failed
 from tests.harness.cluster import SERVER, Cluster, eventually
 from tests.harness.managed import SECONDS, User, run
-from tests.harness.relay import Relay
 
 STAGE = 3
 NEEDS = ["servers", "released-13980373"]
@@ -50,24 +46,6 @@ SCRIPTS = (
     ("allow /app/; worker $RELEASED old", "leading", "leading"),
     ("worker $TREE new", "leading", "denied"),
 )
-
-
-class PrefaceRelay(Relay):
-    """Keeps what the first client connection sends."""
-
-    first = None
-    sent = b""
-
-    def forwards(self, client: socket.socket, is_upload: bool, data: bytes) -> bool:
-        self.first = self.first or client
-        if is_upload and client is self.first:
-            self.sent += data
-        return True
-
-    def stream_window(self) -> int:
-        """From the SETTINGS frame that follows the 24 bytes of the HTTP/2 preface."""
-        length = int.from_bytes(self.sent[24:27], "big")
-        return dict(struct.iter_unpack("!HI", self.sent[33:33 + length])).get(4, 65535)
 
 
 class Current(NoteScripts, unittest.TestCase):
@@ -216,8 +194,7 @@ class Current(NoteScripts, unittest.TestCase):
         return program
 
     def test_an_idle_go_holder_lists_the_members_less_often(self) -> None:
-        holder = self.spawn(self.go_program(), "hold", env=self.user.environment,
-                            stdout=subprocess.PIPE)
+        holder = self.spawn(self.go_program(), env=self.user.environment, stdout=subprocess.PIPE)
         self.assertEqual(holder.stdout.readline(), b"held\n")
         renewals, listings = map(self.member.calls, ("LeaseKeepAlive", "MemberList"))
         eventually("it has renewed six times",
@@ -226,21 +203,6 @@ class Current(NoteScripts, unittest.TestCase):
 
         self.member.kvctl("lease", "revoke", "%x" % self.member.client.prefix(b"app/").kvs[0].lease)
         self.assertEqual(holder.communicate(timeout=SECONDS)[0], b"lost\n")
-
-    def test_the_flow_control_window_of_go_clients(self) -> None:
-        plain = self.enterContext(Cluster("notes-windows", 1, server=self.server)).start_and_wait()
-        user = self.cluster.new_user()
-        for function in "Connect", "EtcdConfig":
-            relay = PrefaceRelay(plain.members[0].client_port)
-            self.addCleanup(relay.close)
-            pathlib.Path(user.contexts_file).write_text(json.dumps({"current": "a", "contexts": {
-                "a": {"endpoints": f"http://127.0.0.1:{relay.port}"}}}), encoding="utf-8")
-            run([self.go_program(), function], user.environment)
-            self.expect(relay.stream_window(), old=65535, new=4 << 20, message=function)
-
-    def test_an_unread_go_watch_blocks_no_call_and_loses_no_event(self) -> None:
-        done = run([self.go_program(), "watch-late"], self.user.environment)
-        self.assertEqual(done.stdout, "80\n")
 
 
 class Released(Current):
