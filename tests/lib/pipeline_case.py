@@ -58,11 +58,14 @@ class PipelineCase(unittest.TestCase):
             self.assertEqual((stored.version, int(stored.value)), (count, count), key)
 
     def write_through_faults(self, faults):
-        """Each fault hits the member in use, and the writers must go on while it lasts."""
+        """Each fault hits the member in use, and the writers must go on while it lasts.
+        Compactions keep the database small, because a member verifies all of it at each start."""
         driver = self.connect(self.cluster.app.contexts_file)
         driver("start", "/app/", count=WRITERS, size=100)
-        for fault in faults:
+        for number, fault in enumerate(faults, 1):
             member = self.await_streaming(driver)
+            if number % 10 == 0:
+                self.cluster.kvctl("compaction", str(member.client.status().header.revision))
             driver("progress", count=random.randrange(1, 50))
             getattr(member, fault)()
             driver("progress", count=10 * WRITERS)
