@@ -59,8 +59,8 @@ class Faults:
         self.addCleanup(process.terminate)
         return process
 
-    def assert_locks_are_kept(self):
-        time.sleep(FAULT_SECONDS)
+    def assert_locks_are_kept(self, seconds=FAULT_SECONDS):
+        time.sleep(seconds)
         self.assertEqual([name for name, is_lost in self.holders.items() if is_lost()], [])
 
     def forget_connection(self):
@@ -97,7 +97,7 @@ class Faults:
         for place in (self.clients, *(member.place for member in self.cluster.members)):
             place.set_rules(self)
 
-    def delay_syncs(self, members=None, delay="delay_exit=1300ms"):
+    def delay_syncs(self, members=None, delay="delay_exit=1300ms", calls="fdatasync"):
         """Returns the processes that cause the delays. Terminating one ends its delay."""
         members = members or self.cluster.members
         tracers = []
@@ -105,8 +105,8 @@ class Faults:
             log = pathlib.Path(member.log_path + ".trace")
             log.write_bytes(b"")
             tracers.append(self.spawn([
-                "strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync", "-e",
-                "inject=fdatasync:" + delay, "-p", str(member.process.pid)]))
+                "strace", "-f", "-qq", "-o", log, "-e", "trace=" + calls, "-e",
+                "inject=%s:%s" % (calls, delay), "-p", str(member.process.pid)]))
         for member in members:
             eventually("a sync is delayed", lambda: os.path.getsize(member.log_path + ".trace"))
         return tracers
