@@ -26,7 +26,8 @@ const patience = 2 * time.Minute
 type command struct {
 	Op, Key     string
 	Count, Size int
-	Millis      int
+	PauseMs     int
+	TimeoutMs   int
 }
 
 // channels shows gRPC's own count of calls, which tells whether the package uses its stream.
@@ -103,7 +104,7 @@ func (d *driver) write(key string, n int64, size int) error {
 	return err
 }
 
-// start runs writers, each of which pauses for c.Millis after a write.
+// start runs writers, each of which pauses for c.PauseMs after a write.
 func (d *driver) start(c command) {
 	d.stop.Store(false)
 	for i := range c.Count {
@@ -115,7 +116,7 @@ func (d *driver) start(c command) {
 					return
 				}
 				d.written.Store(key, n)
-				time.Sleep(time.Duration(c.Millis) * time.Millisecond)
+				time.Sleep(time.Duration(c.PauseMs) * time.Millisecond)
 			}
 		})
 	}
@@ -152,8 +153,8 @@ func (d *driver) finish() (map[string]int64, error) {
 // call returns the size of the value that it has read, or the text of an error.
 func (d *driver) call(c command) string {
 	limit := patience
-	if c.Millis > 0 {
-		limit = time.Duration(c.Millis) * time.Millisecond
+	if c.TimeoutMs > 0 {
+		limit = time.Duration(c.TimeoutMs) * time.Millisecond
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

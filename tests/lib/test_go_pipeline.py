@@ -122,7 +122,7 @@ class Pipeline(PipelineCase):
         driver = self.connect_to(member.client_url)
         self.open_stream(driver)
         member.pause()
-        outcomes = driver("put", "/app/key", count=5, millis=300)["outcomes"]
+        outcomes = driver("put", "/app/key", count=5, timeoutMs=300)["outcomes"]
         member.resume()
         for outcome in outcomes:
             if "outcome of the write is unknown" not in outcome:  # a greeting was due

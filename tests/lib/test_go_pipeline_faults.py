@@ -30,7 +30,7 @@ class Faults(PipelineCase):
         self.start("isolation", 3, THREADS, RelayedAppCluster)
         driver = self.connect(self.cluster.app.contexts_file)
         driver("lock", "/locks/a")
-        driver("start", "/app/", count=WRITERS, size=100, millis=20)
+        driver("start", "/app/", count=WRITERS, size=100, pauseMs=20)
         member = self.await_streaming(driver)
         self.cluster.kvctl("compaction", str(member.client.status().header.revision), "--physical")
         member = self.await_streaming(driver)

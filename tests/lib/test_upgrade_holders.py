@@ -79,7 +79,7 @@ class Upgrade(holding.Jobs, PipelineCase):
         stream = self.connect_to(",".join("https://" + one for one in endpoints), name,
                                  cacert=files["ca_file"], cert=files["cert_file"],
                                  key=files["key_file"])
-        stream("start", f"/load/{name}/", count=WRITERS, size=100, millis=300)
+        stream("start", f"/load/{name}/", count=WRITERS, size=100, pauseMs=300)
         self.streams.append(stream)
         jobs = [self.start_job(f"/jobs/{name}/{number}", endpoints, holding.LOSS_TTL,
                                kvctl_of(server))
