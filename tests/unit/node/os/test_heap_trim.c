@@ -21,9 +21,11 @@ static unsigned count_trims(uint64_t held_bytes)
     return n;
 }
 
+/* Only a trim records the resident size from which growth counts. */
 static void settle(void)
 {
-    count_trims(HELD);
+    trim.had_changed = true;
+    cr_assert_geq(count_trims(HELD), 1);
 }
 
 TestSuite(heap_trim, .init = settle);
