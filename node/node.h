@@ -74,6 +74,7 @@ int node_close_checked(struct node *node, struct err *err);
 /* Planted bugs, for tests only: see raftlog_set_plants and kv_set_plants. */
 void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants);
 void node_set_liveness_bugs(struct node *node, unsigned bugs); /* enum liveness_bug */
+void node_set_lease_bugs(struct node *node, unsigned bugs);    /* enum lease_bug */
 
 /* For tests only: see watch_set_ring, kv_set_lock_steps, snapshot_send_set_chunk,
  * proposals_set_pause. */

@@ -40,6 +40,7 @@
 #include "node/reseed.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/quota.h"
+#include "node/rpc/renewal_cover.h"
 #include "node/rpc/renewals.h"
 #include "node/snapshot_install.h"
 #include "node/upkeep.h"
@@ -115,6 +116,7 @@ struct node {
     struct watch_scheduler watching;
     struct lock_waiters waits;
     struct renewals renewals;
+    struct renewal_cover cover;
     struct probes probes;
     struct upkeep upkeep;
     struct snapshot_install snapshot_install;

@@ -28,6 +28,12 @@ void node_set_liveness_bugs(struct node *node, unsigned bugs)
     node->disk_health.bugs = bugs;
 }
 
+void node_set_lease_bugs(struct node *node, unsigned bugs)
+{
+    raftlog_set_lease_bugs(node->log, bugs);
+    node->cover.bugs = bugs;
+}
+
 void node_set_watch_ring(struct node *node, size_t bytes)
 {
     watch_set_ring(node->kv, bytes);

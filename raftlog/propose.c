@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "base/rare_path.h"
 #include "raftlog/core.h"
+#include "raftlog/lease_bugs.h"
 
 /* What an entry costs beside its payload, so that empty ones are bounded too. */
 #define ENTRY_OVERHEAD 64
@@ -22,6 +23,9 @@ void propose_lead(struct raftlog *log)
     /* Only times from the same leader are comparable. */
     if (propose->heard_term == store_term_of(log->store, last.index)) {
         last.cluster_ms = u64_max(last.cluster_ms, propose->heard_ms);
+    }
+    if (INJECTED(log->lease_bugs, LEASE_BUG_ELECTION_IS_MADE_UP) && last.wall_ms != 0) {
+        last.cluster_ms += (uint64_t)i64_max(env_wall_ms(log->env) - last.wall_ms, 0);
     }
     *propose = (struct propose){
         .cluster_ms = last.cluster_ms,
@@ -87,6 +91,10 @@ void propose_turn(struct raftlog *log)
 {
     log->propose.cluster_ms = propose_cluster_ms(log);
     log->propose.looked_ms = env_mono_ms(log->env);
+    if (INJECTED(log->lease_bugs, LEASE_BUG_PAUSE_IS_MADE_UP) && is_idle(log) &&
+        log->propose.cluster_ms >= log->propose.idle_ms + log->election_ms / 2) {
+        log->propose.cluster_ms += log->election_ms / 10;
+    }
     if (is_idle(log)) {
         log->propose.idle_ms = log->propose.cluster_ms;
     }

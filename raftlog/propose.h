@@ -10,7 +10,10 @@
  *
  * AppendEntries carries the leader's cluster time. A new leader continues from there, so
  * a leader change costs the time without a leader and not also the age of the last
- * entry. */
+ * entry.
+ *
+ * No time that was left out is made up later, under any leader. Answers to slow renewals
+ * rely on that; see raftlog_read. */
 #ifndef KVD_RAFTLOG_PROPOSE_H
 #define KVD_RAFTLOG_PROPOSE_H
 

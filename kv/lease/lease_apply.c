@@ -264,6 +264,16 @@ static bool may_renew(struct kv *kv, struct renewers *who, int64_t id)
                                       auth_may_lease(kv, user, KV_AUTH_WRITE, id));
 }
 
+int64_t kv_lease_try_renewal(struct kv *kv, int64_t id, Kvd__Command__Renewer *by)
+{
+    const Kvd__Command__LeaseRenew req = {.n_by = by != NULL, .by = &by};
+
+    if (!may_renew(kv, &(struct renewers){.req = &req}, id)) {
+        return -1;
+    }
+    return lease_lives(kv, id) ? lease_find(kv, id)->ttl : 0;
+}
+
 enum api_status lease_renew(struct kv *kv, const Kvd__Command__LeaseRenew *req,
                             struct reply *reply, Kvd__Command__LeaseRenewed **out)
 {

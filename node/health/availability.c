@@ -60,6 +60,11 @@ static void watch_commits(struct node *node, uint64_t now_ms)
     }
     availability->commit_index = commit;
     availability->has_waiting_entries = commit < node->status.last_index;
+    if (!availability->has_waiting_entries || commit >= availability->marked_index) {
+        availability->uncommitted_since_ms = availability->marked_ms;
+        availability->marked_index = node->status.last_index;
+        availability->marked_ms = now_ms;
+    }
 }
 
 bool availability_commits_are_stuck(const struct node *node)

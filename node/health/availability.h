@@ -21,11 +21,14 @@ struct node;
 
 struct availability {
     enum api_status status; /* API_OK; API_NO_LEADER: isolated; otherwise lagging */
+    uint64_t uncommitted_since_ms; /* no uncommitted entry here is older */
     uint64_t applied_index; /* private, like the following */
     uint64_t progress_ms;   /* when it last applied an entry or had none to apply */
     uint64_t commit_index;
     uint64_t committing_ms; /* when an entry was last committed, or none was waiting */
     bool has_waiting_entries;
+    uint64_t marked_index; /* later entries were appended ... */
+    uint64_t marked_ms;    /* ... after this time */
 };
 
 /* Call once per loop iteration, after committed entries were applied and answered. */

@@ -333,3 +333,45 @@ Test(propose, a_leader_that_hands_over_takes_none)
     cr_assert_eq(propose(leader, 1), ERR_NOT_LEADER);
     cr_assert(rig_status(&rig, leader).clock_paused);
 }
+
+static void stop_disks(bool stopped)
+{
+    for (uint64_t id = 1; id <= 3; id++) {
+        rig.members[id].disk_stopped = stopped;
+    }
+}
+
+/* Returns the leader's time after a stall of all disks, which still lasts. */
+static uint64_t pause_by_a_stall(uint64_t *leader)
+{
+    rig_open(&rig, "made-up", 3);
+    *leader = rig_elect(&rig);
+    stop_disks(true);
+    rig_propose(&rig, *leader, "waits");
+    rig_run(&rig, 3000);
+    return raftlog_cluster_ms(rig.members[*leader].log);
+}
+
+Test(propose, a_pause_is_not_made_up_when_it_ends)
+{
+    uint64_t leader;
+    uint64_t paused_ms = pause_by_a_stall(&leader);
+
+    stop_disks(false);
+    rig_run(&rig, 100);
+    cr_assert_gt(raftlog_cluster_ms(rig.members[leader].log), paused_ms);
+    cr_assert_leq(raftlog_cluster_ms(rig.members[leader].log), paused_ms + 100);
+}
+
+Test(propose, a_pause_is_not_made_up_by_the_next_leader)
+{
+    uint64_t leader;
+    uint64_t paused_ms = pause_by_a_stall(&leader);
+    uint64_t paused_ns = rig.now_ns;
+
+    stop_disks(false);
+    rig_stop(&rig, leader);
+    leader = rig_elect(&rig);
+    cr_assert_leq(raftlog_cluster_ms(rig.members[leader].log),
+                  paused_ms + (rig.now_ns - paused_ns) / 1000000);
+}

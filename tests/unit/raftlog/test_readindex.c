@@ -362,3 +362,24 @@ Test(readindex, an_answered_follower_has_no_deadline)
     cr_assert_eq(gates[0].rc, 0);
     cr_assert_eq(readindex_deadline_ms(rig.members[follower].log), UINT64_MAX);
 }
+
+/* An earlier reading would let cluster time gain on the read. */
+Test(readindex, a_read_returns_a_cluster_time_from_after_its_start)
+{
+    uint64_t leader;
+
+    rig_open(&rig, "clock", 3);
+    leader = rig_elect(&rig);
+    rig_run(&rig, 100);
+    for (uint64_t id = 1; id <= 3; id++) {
+        rig.now_ns += 40 * 1000000;
+        ask(&gates[id], id);
+        rig_turn(&rig.members[id]);
+        for (int i = 0; i < 4; i++) {
+            rig_round(&rig);
+        }
+        cr_assert_eq(gates[id].rc, 0);
+        cr_assert_eq(gates[id].read.cluster_ms,
+                     raftlog_cluster_ms(rig.members[leader].log));
+    }
+}

@@ -182,6 +182,7 @@ Test(rpc_lease, client_that_takes_no_answers_gets_them_later)
 Test(rpc_lease, too_many_keep_alives_without_an_answer_end_the_stream)
 {
     cr_assert_eq(grant(1, 600), GRPC_OK);
+    run_ms(5000); /* each keep-alive then waits at least that long */
     keep_at(1, false);
     sim_host_set_latency(members[1].host, 60 * SIM_S, 60 * SIM_S);
     for (int i = 0; i < LIMIT_STREAM_RENEWALS + 30000 && !keeper_ended; i++) {
