@@ -219,8 +219,8 @@ static bool may_have_been(const struct check *check, const struct auth_ask *ask,
          i < user->n && cluster_track_may_ask(check->track, moment->revision, true);
          i++) {
         const struct auth_rights *rights = &user->changes[i].after;
-        bool known =
-            rights->exists && ask->signed_answered > 0 && rights->password <= password;
+        bool known = rights->exists && ask->signed_answered > 0 &&
+                     (rights->password <= password || (ask->renews && permitted));
 
         if (may_hold(user, i, moment) &&
             permitted == (known && permits(check, rights, ask, moment->revision))) {
@@ -241,6 +241,26 @@ static int wrong(const struct check *check, const struct auth_ask *ask, const ch
         (double)ask->answered / 1e9, ask->revision, what);
 }
 
+/* As may_have_been, at any moment between the question and its answer. */
+static bool may_ever_have_been(const struct check *check, const struct auth_ask *ask,
+                               bool permitted)
+{
+    struct moment moment = {.from = ask->stale ? 0 : ask->sent, .to = ask->answered};
+
+    for (moment.revision = check->track->last; moment.revision > 0; moment.revision--) {
+        if (cluster_track_born(check->track, moment.revision) > moment.to) {
+            continue;
+        }
+        if (may_have_been(check, ask, &moment, permitted)) {
+            return true;
+        }
+        if (cluster_track_seen(check->track, moment.revision) < moment.from) {
+            break;
+        }
+    }
+    return false;
+}
+
 static int check_done(const struct check *check, const struct auth_ask *ask)
 {
     const struct moment moment = {.revision = ask->revision - ask->wrote,
@@ -252,6 +272,11 @@ static int check_done(const struct check *check, const struct auth_ask *ask)
                                  .from = ask->sent,
                                  .to = ask->answered};
 
+    if (ask->renews) {
+        return may_ever_have_been(check, ask, true)
+                   ? 0
+                   : wrong(check, ask, "answered without the permission");
+    }
     return may_have_been(check, ask, &moment, true) ||
                    (ask->granted != 0 && may_have_been(check, ask, &grant, true))
                ? 0
@@ -260,20 +285,9 @@ static int check_done(const struct check *check, const struct auth_ask *ask)
 
 static int check_denied(const struct check *check, const struct auth_ask *ask)
 {
-    struct moment moment = {.from = ask->stale ? 0 : ask->sent, .to = ask->answered};
-
-    for (moment.revision = check->track->last; moment.revision > 0; moment.revision--) {
-        if (cluster_track_born(check->track, moment.revision) > moment.to) {
-            continue;
-        }
-        if (may_have_been(check, ask, &moment, false)) {
-            return 0;
-        }
-        if (cluster_track_seen(check->track, moment.revision) < moment.from) {
-            break;
-        }
-    }
-    return wrong(check, ask, "denied although it was permitted all the time");
+    return may_ever_have_been(check, ask, false)
+               ? 0
+               : wrong(check, ask, "denied although it was permitted all the time");
 }
 
 static int check_ask(const struct check *check, const struct auth_ask *ask)

@@ -90,6 +90,7 @@ struct auth_ask {
     size_t n_needs;
     int64_t lease; /* all keys of which must be writable; 0: none */
     bool stale;    /* may be answered from the past */
+    bool renews;   /* the revision precedes it, and only its user is checked again */
     bool wrote;    /* the revision is its own */
     uint64_t sent; /* ns */
     uint64_t answered;

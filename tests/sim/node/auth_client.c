@@ -20,7 +20,15 @@
 #define LEASE_FIRST 0x8000000 /* and the place of the ask that grants it */
 #define LEASE_TTL   3600      /* s: beyond the end of the run */
 
-enum verb { VERB_PUT, VERB_DELETE, VERB_TXN, VERB_READ, VERB_ACQUIRE, VERB_GRANT };
+enum verb {
+    VERB_PUT,
+    VERB_DELETE,
+    VERB_TXN,
+    VERB_READ,
+    VERB_ACQUIRE,
+    VERB_GRANT,
+    VERB_RENEW,
+};
 
 static const struct {
     const char *what;
@@ -37,6 +45,8 @@ static const struct {
                       &kvd__v1__acquire_response__descriptor},
     [VERB_GRANT] = {"lease", "/etcdserverpb.Lease/LeaseGrant",
                     &etcdserverpb__lease_grant_response__descriptor},
+    [VERB_RENEW] = {"renewal", "/etcdserverpb.Lease/LeaseKeepAlive",
+                    &etcdserverpb__lease_keep_alive_response__descriptor},
 };
 
 struct auth_client {
@@ -280,6 +290,16 @@ static void grant(struct auth_client *client)
     send(client, VERB_GRANT, &ask, &request.base);
 }
 
+static void renew(struct auth_client *client)
+{
+    Etcdserverpb__LeaseKeepAliveRequest request =
+        ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    struct auth_ask ask = {.lease = client->lease, .renews = true};
+
+    request.id = client->lease;
+    send(client, VERB_RENEW, &ask, &request.base);
+}
+
 /* ---- answers ---- */
 
 static void done(struct auth_client *client, struct slice reply)
@@ -312,6 +332,7 @@ static void done(struct auth_client *client, struct slice reply)
         client->lease = ((const Etcdserverpb__LeaseGrantResponse *)told)->id;
         return;
     case VERB_READ:
+    case VERB_RENEW:
         return;
     }
     UNREACHABLE();
@@ -374,6 +395,8 @@ static void act(struct auth_client *client)
         delete_some(client);
     } else if (dice < 75) {
         acquire(client);
+    } else if (dice < 85) {
+        renew(client);
     } else {
         read_some(client);
     }

@@ -5,6 +5,7 @@
 #include "api/status.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "rpc.pb-c.h"
 
 #define TICK_MS  500
@@ -16,6 +17,10 @@ static void confirm(struct etcd_session *session)
     session->answered_ms = env_mono_ms(session->place.env);
     session->renewed_ms = session->sent_ms[session->n_answered++ % SESSION_SENT_MAX];
     session->visited = 1u << session->member;
+    session->excess_ms =
+        u64_max(session->excess_ms,
+                lease_promises_excess_ms(session->cluster, session->id,
+                                         session->renewed_ms, session->ttl_ms));
 }
 
 static void on_heard(void *owner, struct slice bytes)
@@ -66,13 +71,16 @@ static void on_changed(void *owner, bool up)
 }
 
 void etcd_session_open(struct etcd_session *session, const struct sim_place *place,
-                       uint32_t member, uint64_t ttl_ms)
+                       const struct node_cluster *cluster, uint32_t member,
+                       uint64_t ttl_ms)
 {
     static const struct sim_rpc_events events = {on_heard, on_answered, on_lost,
                                                  on_changed};
 
-    *session = (struct etcd_session){.place = *place, .member = member, .ttl_ms = ttl_ms};
+    *session = (struct etcd_session){
+        .place = *place, .cluster = cluster, .member = member, .ttl_ms = ttl_ms};
     sim_rpc_open(&session->rpc, place->env, &events, session);
+    sim_rpc_set_user(&session->rpc, SIM_USER);
 }
 
 void etcd_session_close(struct etcd_session *session)

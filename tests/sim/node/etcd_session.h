@@ -1,9 +1,10 @@
 /* A lease holder that behaves like a session of etcd's Go client. It renews a third of
  * the TTL after its last answer, repeats that twice a second, and changes the member only
- * when its stream fails. */
+ * when its stream fails. It checks what each answer promises (lease_promises.h). */
 #ifndef KVD_SIM_NODE_ETCD_SESSION_H
 #define KVD_SIM_NODE_ETCD_SESSION_H
 
+#include "tests/sim/node/node_cluster.h"
 #include "tests/sim/world/sim_actor.h"
 #include "tests/sim/world/sim_rpc.h"
 
@@ -17,7 +18,9 @@ struct etcd_session {
     uint64_t renewed_ms;    /* when its request was sent */
     uint64_t asked_ms;      /* when the last request was sent */
     uint64_t due_ms;        /* of the next step */
+    uint64_t excess_ms;     /* the most that an answer has promised too much */
     struct sim_place place; /* private, as all below */
+    const struct node_cluster *cluster;
     struct sim_rpc rpc;
     uint64_t ttl_ms;
     uint64_t sent_ms[SESSION_SENT_MAX];
@@ -29,7 +32,8 @@ struct etcd_session {
 };
 
 void etcd_session_open(struct etcd_session *session, const struct sim_place *place,
-                       uint32_t member, uint64_t ttl_ms);
+                       const struct node_cluster *cluster, uint32_t member,
+                       uint64_t ttl_ms);
 void etcd_session_close(struct etcd_session *session);
 
 void etcd_session_step(struct etcd_session *session);

@@ -25,6 +25,7 @@ struct holder_scenario {
     unsigned allows;                            /* enum holder_allowance */
     uint64_t ttl_ms;                            /* 0: 10 s */
     bool needs_snapshot; /* logs are short, and a member must install one */
+    uint64_t deaths_ms;  /* holders die during so much of the fault; at least 4 s */
 };
 
 /* Ends with a row without a name. */

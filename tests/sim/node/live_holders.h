@@ -4,7 +4,10 @@
  * injected fault delayed the commits (commit_probe.h), or a member that the session used
  * was frozen or powered off: such a client cannot leave a silent member. A new session
  * replaces it. A longer delay than the faults explain (healthy_majority.h) is a complaint
- * even if no lease is lost. */
+ * even if no lease is lost.
+ *
+ * Slow disks alone excuse no loss while the leader stays, and the session's members have
+ * applied all committed entries. */
 #ifndef KVD_SIM_NODE_LIVE_HOLDERS_H
 #define KVD_SIM_NODE_LIVE_HOLDERS_H
 

@@ -435,6 +435,7 @@ static void set_plants(struct node_member *member)
 
     node_set_plants(member->node, cluster->log_plants, cluster->kv_plants);
     node_set_liveness_bugs(member->node, member->liveness_bugs);
+    node_set_lease_bugs(member->node, member->lease_bugs);
     node_set_watch_ring(member->node, cluster->watch_ring);
     node_set_lock_steps(member->node, cluster->lock_steps);
     node_set_pause(member->node, cluster->pause);

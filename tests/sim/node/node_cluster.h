@@ -10,6 +10,7 @@
 
 #include "node/node.h"
 #include "tests/checkers/cluster_track.h"
+#include "tests/sim/node/lease_promises.h"
 #include "tests/sim/world/sim_disk.h"
 #include "tests/sim/world/sim_io.h"
 #include "tests/sim/world/sim_world.h"
@@ -46,6 +47,7 @@ struct node_member {
     uint32_t port;   /* of other members */
     sqlite3 *reader; /* another process that reads its live database; or NULL */
     unsigned liveness_bugs; /* enum liveness_bug */
+    unsigned lease_bugs;    /* enum lease_bug */
     bool is_silent;         /* it was killed without resetting its connections */
     char client_address[32];
     struct sim_io io;
@@ -82,6 +84,7 @@ struct node_cluster {
     struct sim_rng io_rng;  /* ... with these delays */
     bool history_lost;      /* revisions have jumped: the track ends */
     struct cluster_track track;
+    struct lease_promises promises;
     uint64_t rolled_back;                  /* members that were told so */
     uint64_t leaving[CLUSTER_LEAVING_MAX]; /* ids of members that may end by themselves */
     size_t n_leaving;

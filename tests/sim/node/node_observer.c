@@ -49,6 +49,7 @@ struct member_view {
     uint64_t transferee;
     uint64_t pending_index; /* as leader it has yet to apply this; 0: nothing */
     uint64_t pending_since;
+    struct cover_view cover;
 };
 
 struct node_observer {
@@ -207,6 +208,7 @@ static void record_entry(struct node_observer *observer, const struct node_membe
     struct raftlog *log = member->node->log;
     const Kvd__Command__Batch *batch;
     struct raftlog_entry entry;
+    uint64_t excess_ms;
 
     store_get(log->store, index, &entry);
     if (store_is_dead(log->store)) {
@@ -217,6 +219,12 @@ static void record_entry(struct node_observer *observer, const struct node_membe
     observer->entries[index] =
         (struct committed_entry){entry.term, log->raft.current_term};
     observer->n_entries = index;
+    excess_ms = lease_promises_commit(member->cluster, entry.term, entry.cluster_ms);
+    if (excess_ms > 0) {
+        fail(member,
+             "cluster time has gained %" PRIu64 " ms on real time at entry %" PRIu64,
+             excess_ms, index);
+    }
     if (entry.type == RAFTLOG_COMMAND) {
         batch = (const void *)api_decode_own(&kvd__command__batch__descriptor,
                                              entry.payload, &observer->arena, NULL);
@@ -369,6 +377,7 @@ static void on_turned(void *owner, struct node_member *member)
     if (view->epoch != member->node->epoch) {
         *view = (struct member_view){.epoch = member->node->epoch};
     }
+    lease_promises_observe(member, &view->cover);
     check_commits(observer, member, view);
     if (member->node->log->role == RAFTLOG_LEADER && !member->doomed) {
         check_leader(observer, member, view);
@@ -409,6 +418,7 @@ void node_observer_restart(struct node_observer *observer,
     const struct raftlog *log;
 
     observer->restarted = true;
+    observer->cluster->promises = (struct lease_promises){0};
     observer->cluster_id = survivor != NULL ? survivor->node->members.cluster_id : 0;
     observer->configuration = (struct raftlog_configuration){0};
     if (survivor == NULL) {
