@@ -1,4 +1,4 @@
-/* Answers to renewals whose commit is slow. See docs/adr/0048-covered-renewals.md.
+/* Answers to renewals whose commit is slow. See ADR 8.
  *
  * Cluster time pauses while commits wait, so every lease lasts longer. While a renewal
  * is slow, this member repeats a linearizable read, which also returns the leader's

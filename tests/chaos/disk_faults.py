@@ -179,6 +179,16 @@ class SlowDisk(Failpoint):
         self.arm(members, "log-sync=delay:%d@1+" % self.delay)
 
 
+class StalledDisks(Failpoint):
+    """The next sync of every member's log hangs, as on shared storage."""
+    name = "stalled-disks"
+    seconds = (3, 12)
+
+    def inject(self):
+        self.words = "the disks of all members stall for %.1f s" % self.hold
+        self.arm(self.group.members, "log-sync=delay:%d@1" % (self.hold * 1000))
+
+
 class ShortWrites(Failpoint):
     """Reads and writes do a part only, by chance."""
     name = "short-io"

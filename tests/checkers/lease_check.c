@@ -244,13 +244,34 @@ static bool may_have_grown(const struct check *check, const struct lease_ask *fr
     return false;
 }
 
+/* A slow keep-alive can be answered before its commit, once it has waited for the age of
+ * its lease. The commit then adds at most that wait. */
+static uint64_t uncommitted(const struct check *check, const struct lease_ask *from)
+{
+    uint64_t longest = 0;
+
+    for (size_t i = 0; i < check->life->n_asks; i++) {
+        const struct lease_ask *ask = &check->life->asks[i];
+
+        if (ask->verb == LEASE_KEEP && ask->outcome == LEASE_DONE &&
+            ask->answered < from->sent && ask->answered - ask->sent > longest &&
+            from->sent < ask->answered + OPEN_FOR +
+                             cluster_track_paused(check->bounds->track, ask->sent,
+                                                  from->sent)) {
+            longest = ask->answered - ask->sent;
+        }
+    }
+    return longest;
+}
+
 /* What the first answer had counted already may be lost as well, with what came later. */
 static bool grew(const struct check *check, const struct lease_ask *from,
                  const struct lease_ask *to)
 {
     const struct cluster_track *track = check->bounds->track;
     uint64_t begin = cluster_track_pause_begin(track, from->sent);
-    uint64_t lost = cluster_track_paused(track, begin, to->answered) + GUESS;
+    uint64_t lost = cluster_track_paused(track, begin, to->answered) + GUESS +
+                    uncommitted(check, from);
 
     return (uint64_t)to->ttl * TIME_S > (uint64_t)from->ttl * TIME_S + lost &&
            !may_have_grown(check, from, to);

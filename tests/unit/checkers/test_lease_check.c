@@ -186,6 +186,21 @@ Test(lease_check, ttl_that_grows_by_itself_is_found)
     cr_assert_str_eq(reason(), "");
 }
 
+Test(lease_check, ttl_may_grow_by_the_wait_of_a_slow_keep_alive)
+{
+    work_until(10000);
+    life.ttl = 9;
+    ask(LEASE_GRANT, 10000, LEASE_DONE);
+    ask(LEASE_KEEP, 14000, LEASE_DONE);
+    ask(LEASE_READ, 18100, LEASE_DONE)->ttl = 5;
+    ask(LEASE_READ, 18200, LEASE_DONE)->ttl = 9;
+    work_until(100000);
+    cr_assert(strstr(reason(), "grew without a keep-alive"));
+
+    life.asks[1].answered = 18000 * TIME_MS;
+    cr_assert_str_eq(reason(), "");
+}
+
 Test(lease_check, absurd_ttl_is_found)
 {
     work_until(10000);
