@@ -44,14 +44,19 @@ static void observe_leader(struct node_cluster *cluster, const struct raftlog *l
     }
 }
 
+/* The commands of an entry can be answered before it is applied completely. */
+static uint64_t progress_of(const struct node *node)
+{
+    return 2 * kv_applied_index(node->kv) + proposals_unfinished(node->proposals);
+}
+
 void lease_promises_observe(const struct node_member *member, struct cover_view *view)
 {
     struct node_cluster *cluster = member->cluster;
     struct lease_promises *promises = &cluster->promises;
     const struct node *node = member->node;
 
-    promises->applied_index =
-        u64_max(promises->applied_index, kv_applied_index(node->kv));
+    promises->progress = u64_max(promises->progress, progress_of(node));
     if (node->log->role == RAFTLOG_LEADER) {
         observe_leader(cluster, node->log);
     }
@@ -81,35 +86,38 @@ uint64_t lease_promises_commit(struct node_cluster *cluster, uint64_t term,
                : 0;
 }
 
-/* NULL if all members that had the latest state have crashed. */
-static const struct kv *find_latest_state(const struct node_cluster *cluster)
+/* The latest committed deadline; 0 if the members that knew it may have crashed. */
+static uint64_t find_deadline_ms(const struct node_cluster *cluster, int64_t id)
 {
+    uint64_t deadline_ms = 0;
+    uint64_t progress = 0;
+
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct node_member *member = &cluster->members[i];
 
-        if (node_member_is_up(member) && !member->doomed &&
-            kv_is_whole(member->node->kv) &&
-            kv_applied_index(member->node->kv) == cluster->promises.applied_index) {
-            return member->node->kv;
+        if (node_member_is_up(member) && !member->doomed) {
+            const struct kv *kv = member->node->kv;
+
+            progress = u64_max(progress, progress_of(member->node));
+            deadline_ms =
+                u64_max(deadline_ms, kv_cluster_ms(kv) + kv_lease_left_ms(kv, id, 0));
         }
     }
-    return NULL;
+    return progress == cluster->promises.progress ? deadline_ms : 0;
 }
 
 uint64_t lease_promises_excess_ms(const struct node_cluster *cluster, int64_t id,
                                   uint64_t sent_ms, uint64_t ttl_ms)
 {
-    const struct kv *kv = find_latest_state(cluster);
-    uint64_t deadline_ms;
+    uint64_t deadline_ms = find_deadline_ms(cluster, id);
     int64_t excess_ns;
 
-    if (kv == NULL || !cluster->promises.bound.is_known ||
+    if (deadline_ms == 0 || !cluster->promises.bound.is_known ||
         (sent_ms + ttl_ms) * SIM_MS <= sim_world_now(cluster->world)) {
         return 0;
     }
     /* A fast clock shortens the TTL itself, so only the time before the request counts at
      * the fastest rate. */
-    deadline_ms = kv_cluster_ms(kv) + kv_lease_left_ms(kv, id, 0);
     excess_ns = cluster->promises.bound.offset_ns + (int64_t)(ttl_ms * SIM_MS) -
                 offset_ns(cluster, deadline_ms, sent_ms * SIM_MS);
     return excess_ns > ROUNDING_NS ? (uint64_t)excess_ns / SIM_MS : 0;

@@ -33,7 +33,7 @@ struct lease_promises {
     struct clock_bound bound;
     uint64_t term;             /* the highest that has had a leader ... */
     struct clock_bound latest; /* ... whose bound counts once it has committed an entry */
-    uint64_t applied_index;    /* the highest of any member */
+    uint64_t progress;         /* the most of any member, in halves of entries */
 };
 
 /* After each event-loop iteration of a member, before its commits are checked. */

@@ -199,7 +199,7 @@ static void check_refusals(struct client *client, const struct node_member *memb
         is_refused &= sim_world_now(cluster->world) < began + ANSWER_MS * SIM_MS;
         if ((client->code == GRPC_OK && client->ttl > 0) ||
             (!is_refused &&
-             kv_applied_index(member->node->kv) >= cluster->promises.applied_index)) {
+             2 * kv_applied_index(member->node->kv) >= cluster->promises.progress)) {
             (void)snprintf(cluster->failure, sizeof(cluster->failure),
                            "member %" PRIu32 " did not refuse lease %d: code %d",
                            member->number, (int)lease, client->code);
