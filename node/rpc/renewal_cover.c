@@ -78,15 +78,23 @@ static void answer_covered(const struct node *node, const struct list *batches)
 
 /* ---- commands that have timed out ---- */
 
-/* A repeated renewal waits from the start. This one may keep waiting if the repeat would
+/* How long the renewal must wait in all while cluster time is paused. */
+static uint64_t wait_ms_of(const struct node *node, const struct renewal *item)
+{
+    uint64_t ttl_ms = (uint64_t)i64_max(item->ttl, 0) * 1000;
+
+    return ttl_ms - u64_min(left_ms_of(node, item), ttl_ms);
+}
+
+/* A repeated renewal waits from the start. This one must keep waiting if the repeat would
  * leave its holder less than the two timeouts that put a lease at risk (rpc_lease.c). The
  * holder does not see that cluster time is paused, so the stall counts against it. An
  * answer after the lease's remaining time would come too late in any case. */
-static bool may_wait(const struct node *node, const struct renewal *item, uint64_t now_ms)
+static bool must_wait(const struct node *node, const struct renewal *item,
+                      uint64_t now_ms)
 {
-    uint64_t ttl_ms = (uint64_t)item->ttl * 1000;
     uint64_t left_ms = left_ms_of(node, item);
-    uint64_t wait_ms = ttl_ms - u64_min(left_ms, ttl_ms);
+    uint64_t wait_ms = wait_ms_of(node, item);
     uint64_t stalled_ms = now_ms - node->availability.uncommitted_since_ms;
 
     return item->ttl > 0 && wait_ms < left_ms &&
@@ -94,8 +102,26 @@ static bool may_wait(const struct node *node, const struct renewal *item, uint64
            !has_bug(node, LEASE_BUG_OVERDUE_FAILS);
 }
 
-static void end_lines_that_may_not_wait(const struct node *node,
-                                        struct renew_batch *batch, uint64_t now_ms)
+/* A failure ends the whole stream, so renewals that need less time than one that must
+ * keep waiting do so too. */
+static void spare_shorter_waits(const struct node *node, struct renewal_line *line,
+                                uint64_t now_ms)
+{
+    uint64_t longest_ms = 0;
+
+    for (struct renewal *item = line->first; item != NULL; item = item->next) {
+        (void)cover(node, item); /* learns its TTL */
+        if (must_wait(node, item, now_ms)) {
+            longest_ms = u64_max(longest_ms, wait_ms_of(node, item));
+        }
+    }
+    for (struct renewal *item = line->first; item != NULL; item = item->next) {
+        item->is_spared |= item->ttl > 0 && wait_ms_of(node, item) < longest_ms;
+    }
+}
+
+static void end_lines_that_need_not_wait(const struct node *node,
+                                         struct renew_batch *batch, uint64_t now_ms)
 {
     for (size_t i = 0; i < batch->n; i++) {
         struct renewal *item = &batch->items[i];
@@ -103,9 +129,12 @@ static void end_lines_that_may_not_wait(const struct node *node,
         if (item->line == NULL || cover(node, item)) {
             continue;
         }
-        if (may_wait(node, item, now_ms)) {
-            RARE_PATH("a renewal outlasts the timeout of its command");
-        } else {
+        item->is_spared |= must_wait(node, item, now_ms);
+        if (!item->is_spared) {
+            spare_shorter_waits(node, item->line, now_ms);
+        }
+        RARE_PATH_IF(item->is_spared, "a renewal outlasts the timeout of its command");
+        if (!item->is_spared) {
             item->line->events->failed(item->line->owner, API_TIMEOUT);
         }
     }
@@ -125,7 +154,7 @@ static void judge_overdue(struct node *node, bool is_readable, uint64_t now_ms)
         if (batch->limit_cluster_ms == 0 && has_reads && is_readable) {
             batch->limit_cluster_ms =
                 cover->cluster_ms + proposals_timeout_ms(node->proposals);
-            end_lines_that_may_not_wait(node, batch, now_ms);
+            end_lines_that_need_not_wait(node, batch, now_ms);
         }
         if (batch->left == 1 || !has_reads ||
             cover->cluster_ms >= batch->limit_cluster_ms) {

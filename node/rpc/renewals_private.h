@@ -13,7 +13,8 @@ struct renewal {
     int64_t ttl;
     uint64_t risk_ms;
     uint64_t heard_ms;
-    bool is_known; /* ttl is the answer */
+    bool is_known;  /* ttl is the answer */
+    bool is_spared; /* the timeout of its command does not end its stream */
 };
 
 /* One command. It lives until it was decided and every answer was taken. */

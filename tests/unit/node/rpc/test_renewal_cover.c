@@ -145,6 +145,30 @@ Test(renewal_cover, thousands_of_leases_on_one_stream_are_answered_in_order)
     }
 }
 
+Test(renewal_cover, a_quorum_suffices)
+{
+    kill_member(follower % 3 + 1);
+    stall_with_lease(follower, 10, 3300);
+    for (int i = 0; i < 6; i++) {
+        assert_renewed_after(10, 3300);
+    }
+}
+
+Test(renewal_cover, writes_that_fill_the_log_meanwhile_cost_no_renewal)
+{
+    static uint8_t payload[MIB];
+    struct raftlog *log = members[leader].node->log;
+    uint64_t index;
+
+    stall_with_lease(follower, 10, 3300);
+    while (raftlog_propose(log, slice_of(payload, sizeof(payload)), &index) == 0) {
+        run_ms(5);
+    }
+    for (int i = 0; i < 6; i++) {
+        assert_renewed_after(10, 3300);
+    }
+}
+
 Test(renewal_cover, an_isolated_leader_answers_nothing)
 {
     stall_with_lease(leader, 10, 100);
@@ -282,6 +306,31 @@ Test(renewal_cover, the_timeout_of_one_stream_spares_another_of_the_same_command
     cr_assert(answered && answer_code == GRPC_UNAVAILABLE);
     await_keeper();
     cr_assert(n_kept == 1 && kept[0].ttl == 30, "%s", keeper_text);
+}
+
+/* The younger lease is not at risk, and its timeout falls into the older one's wait. */
+Test(renewal_cover, a_younger_lease_does_not_end_the_stream_of_one_at_risk)
+{
+    cr_assert_eq(grant(OTHER, 60), GRPC_OK);
+    run_ms(12000);
+    stall_with_lease(follower, 60, 8000);
+    keep(OTHER);
+    run_ms(12000);
+    keep(LEASE);
+    run_ms(9000);
+    cr_assert(n_kept == 2 && !keeper_ended, "%s", keeper_text);
+    cr_assert(kept[0].ttl == 60 && kept[1].ttl == 60);
+}
+
+Test(renewal_cover, a_much_longer_wait_does_not_hold_up_a_lease_at_risk)
+{
+    cr_assert_eq(grant(OTHER, 3600), GRPC_OK);
+    run_ms(60000);
+    stall_with_lease(follower, 10, 1000);
+    keep(OTHER);
+    keep(LEASE);
+    cr_assert_leq(await_keeper(), TIMEOUT_MS + 50);
+    cr_assert(keeper_ended);
 }
 
 static void wait_beyond_the_timeout(uint64_t stall_for_ms)
