@@ -283,6 +283,8 @@ const struct command command_mirror_cutover = {
         "revision is advanced, so that fencing tokens keep increasing.\n\n"
         "Use --no-locks for every planned cutover. Without it, held locks depend\n"
         "on the running mirror, and can have two holders if it stops.\n\n"
+        "Before --source-lost, stop the source's members or disconnect them from\n"
+        "all clients. A source whose disks hang still renews locks.\n\n"
         "Examples:\n"
         "  kvctl mirror cutover --no-locks --from http://etcd1:2379\n"
         "  kvctl mirror cutover --from http://etcd1:2379 --undo\n",

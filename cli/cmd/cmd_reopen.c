@@ -66,7 +66,7 @@ const struct command command_reopen = {
     .details =
         "A cutover makes a kvd source read-only, so that only one cluster accepts\n"
         "writes. This command ends that state without regard to the target. Use it\n"
-        "only if the target is gone, or if the two clusters serve different keys.\n"
+        "only if the target is stopped, or if the clusters serve different keys.\n"
         "To return to the source with the data, use kvctl mirror cutover --undo or\n"
         "mirror in the opposite direction. Requires the root role.\n\n"
         "On a standby (kvctl mirror --standby), stop the mirror first. Use this\n"

@@ -140,14 +140,15 @@ static void advise(FILE *out, const char *best,
         fprintf(out,
                 "Only if the other members are permanently lost, run kvd init "
                 "--from-survivor\non the machine of %s, and then kvd join on the "
-                "others.\n",
+                "others.\nFirst stop the lost members, or disconnect them from all "
+                "clients.\n",
                 best);
         return;
     }
     fprintf(out,
             "Only if the other members are permanently lost:\n"
             "  1. on the machine of %s, as root, save a backup with kvctl snapshot save\n"
-            "  2. stop kvd on all survivors\n"
+            "  2. stop kvd on all survivors, and stop or disconnect the lost members\n"
             "  3. copy the data directory of %s to a safe place\n"
             "  4. there, as kvd's user, run kvd once with its usual options and\n"
             "     --force-new-cluster; it then exits. Start it normally\n"

@@ -28,8 +28,8 @@ static int diverged(struct mirror *m, char *evidence, struct err *err)
         m, err,
         "the source does not continue the mirrored history: %s. It was probably rebuilt, "
         "restored or rolled back. The target is unchanged and may hold the only copy: "
-        "promote it with kvctl mirror cutover --source-lost --force, or overwrite it "
-        "with kvctl mirror --replace",
+        "stop the source and promote the target with kvctl mirror cutover --source-lost "
+        "--force, or overwrite the target with kvctl mirror --replace",
         evidence);
 
     m->report.diverged = true;

@@ -183,9 +183,9 @@ static int check_known(struct mirror *m, struct err *err)
             m, err,
             "the target is the mirror of another cluster (%llx) or of "
             "another prefix; it is unchanged and may hold the only copy. "
-            "Check the source and the prefix. If the mirrored cluster is lost, promote "
-            "the target with kvctl mirror cutover --source-lost --force. If the target's "
-            "data is not needed, " REPLACE,
+            "Check the source and the prefix. If the mirrored cluster is lost, stop its "
+            "members and promote the target with kvctl mirror cutover --source-lost "
+            "--force. If the target's data is not needed, " REPLACE,
             (unsigned long long)m->mark.source);
     }
     return m->mark.state == MARK_EXACT ? check_unchanged(m, m->mark_revision, err) : 0;

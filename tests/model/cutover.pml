@@ -14,7 +14,8 @@
  *
  * Assumed: an interruption is shorter than the ten minutes of an extended or temporary lease,
  * and, unless MIRROR_STOPS is set, the mirror keeps renewing once a planned cutover has compared
- * the keys. Not modeled: --undo, --force, several leases in a batch, and two live mirrors. */
+ * the keys. A lost source renews no lease: the operator has stopped it, since hung disks do not.
+ * Not modeled: --undo, --force, several leases in a batch, and two live mirrors. */
 
 /* The verifier reads its settings from environment variables, so that it is compiled only once.
  * Replay a violation with ./pan -r. Each of these switches is 0 unless it is set to 1:
