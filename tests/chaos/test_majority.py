@@ -13,7 +13,7 @@ from tests.harness.cluster import eventually
 from tests.lib import drivers
 
 STAGE = 3
-NEEDS = ["servers", "released-last"]
+NEEDS = ["servers", "released-13980373"]  # 0.9.0, whose followers never give up a leader
 
 TTL = 20
 SECONDS = 30  # sim majority checks the exact bound

@@ -12,7 +12,7 @@ from tests.lib import drivers
 from tests.lib.pipeline_case import THREADS, WRITERS, PipelineCase
 
 STAGE = 3
-NEEDS = ["servers", "released-last"]
+NEEDS = ["servers", "released-13980373"]  # 0.9.0, the last without the stream
 
 KILLS = 200 if os.environ.get("LONG") else 50
 
