@@ -283,6 +283,8 @@ const struct command command_snapshot_restore = {
     .details =
         "This command is for the manual setup. To restore a cluster from kvd init,\n"
         "run kvd init --from instead.\n\n"
+        "First stop the old members, or disconnect them from all clients. A\n"
+        "cluster whose disks hang accepts no writes, but still renews locks.\n\n"
         "Run the command once for each member of the new cluster, with the same\n"
         "FILE, --initial-cluster and cluster token, then start the members\n"
         "normally. It restores keys, leases (with their full TTL), locks and\n"
