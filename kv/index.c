@@ -134,7 +134,7 @@ static void node_set_key(struct index_node *node, unsigned slot, struct key *key
 static int compare_beginning(const struct index_node *node, struct slice name)
 {
     size_t len = name.len < node->skip ? name.len : node->skip;
-    int rc = memcmp(name.ptr, node->key[0]->bytes, len);
+    int rc = len > 0 ? memcmp(name.ptr, node->key[0]->bytes, len) : 0;
 
     return rc == 0 && name.len < node->skip ? -1 : rc;
 }

@@ -416,3 +416,16 @@ Test(index, a_walk_skips_runs_of_deleted_keys_but_no_key_that_lives_at_its_revis
     cr_expect_eq(n_live, N);
     index_close(&index);
 }
+
+/* The undefined-behavior sanitizer rejects a null pointer in memcmp. */
+Test(index, an_empty_name_may_be_a_null_pointer)
+{
+    struct index index;
+
+    index_open(&index);
+    add(&index, "shared/a", 2);
+    add(&index, "shared/b", 3);
+
+    cr_expect_null(index_find(&index, (struct slice){0}));
+    index_close(&index);
+}
