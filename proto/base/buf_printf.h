@@ -4,8 +4,7 @@
 
 #include "base/buf.h"
 
-/* Appends formatted text of at most TEXT_PIECE_MAX bytes; the buffer must have room. */
-#define TEXT_PIECE_MAX 1024
+/* Appends formatted text of any length. The buffer's ceiling must allow it. */
 void buf_printf(struct buf *out, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

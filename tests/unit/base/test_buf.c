@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/buf_printf.h"
 #include "base/err.h"
 
 static void expect(const struct buf *b, const char *text)
@@ -158,4 +159,22 @@ Test(array, growth_keeps_the_items)
     }
     free(counted);
     free(uncounted);
+}
+
+Test(buf, formatted_text_of_any_length_may_fill_the_buffer_exactly)
+{
+    static const int lengths[] = {1, 1023, 1024, 1025, 3000000};
+
+    for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
+        size_t len = (size_t)lengths[i];
+        struct buf b = BUF_INIT(1 + len);
+
+        buf_printf(&b, "<");
+        buf_printf(&b, "%0*d", lengths[i], 7);
+
+        cr_assert_eq(buf_len(&b), 1 + len);
+        cr_expect_eq(buf_slice(&b).ptr[0], '<');
+        cr_expect_eq(buf_slice(&b).ptr[len], '7');
+        buf_close(&b);
+    }
 }

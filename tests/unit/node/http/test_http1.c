@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf_printf.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/gateway/gateway.h"
@@ -533,6 +534,29 @@ Test(http1, input_behind_a_probe_is_bounded)
     free(filler);
 }
 
+static void render_large(struct node *of, const struct page_request *request,
+                         bool read_ok, struct page *page)
+{
+    render(of, request, read_ok, page);
+    for (int i = 0; i < 300000; i++) {
+        buf_printf(&page->body, "series{number=\"%d\"} 1\n", i);
+    }
+}
+
+Test(http1, a_page_of_several_megabytes_is_sent_whole)
+{
+    struct http1_pages large = pages;
+
+    large.render = render_large;
+    http1_close(http1);
+    http1 = http1_open(&large, &node, NULL, on_ready, &node, now_ms);
+
+    feed("GET /metrics HTTP/1.1\r\n\r\n");
+
+    cr_expect_not_null(strstr(collected(), "series{number=\"299999\"} 1\n"));
+    cr_expect_gt(buf_len(&out), 6 * MIB);
+}
+
 /* ---- pipelining, ends and times ---- */
 
 Test(http1, output_of_a_flood_of_requests_is_bounded)
@@ -551,7 +575,7 @@ Test(http1, output_of_a_flood_of_requests_is_bounded)
         more = http1_collect(http1, &out, MIB, now_ms);
         most = buf_len(&out) - before > most ? buf_len(&out) - before : most;
     }
-    cr_assert_lt(most, PAGE_BYTES_MAX, "a page at a time");
+    cr_assert_lt(most, MIB, "a page at a time");
 
     answers = count(collected(), "HTTP/1.1 200 OK");
     cr_assert_eq(answers, 100, "%d", answers);
