@@ -46,7 +46,8 @@ static void on_applied(struct own_command *own, enum api_status status)
 void upgrade_init(struct upgrade *upgrade, struct env *env)
 {
     *upgrade = (struct upgrade){.env = env};
-    own_command_init(&upgrade->own, 64 * KIB, on_applied);
+    /* The command holds a copy of the members' names, which have no limit. */
+    own_command_init(&upgrade->own, SIZE_MAX, on_applied);
 }
 
 static void fill_member(const struct member *member, struct arena *arena,

@@ -296,7 +296,7 @@ static int scan_unapplied(const struct node *node, struct removals *removals,
 
 int force_new_cluster_command(const struct node *node, struct buf *out, struct err *err)
 {
-    struct arena arena = {.max = MIB};
+    struct arena arena = {.max = SIZE_MAX}; /* the members' names have no limit */
     const struct kv_member *members;
     size_t n = kv_members(node->kv, &members);
     Kvd__Command__MemberPromote self = KVD__COMMAND__MEMBER_PROMOTE__INIT;
