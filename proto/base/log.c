@@ -4,10 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/time.h>
-#include <time.h>
 
+#include "base/hex.h"
 #include "base/log_output.h"
+#include "base/log_targets.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/utf8.h"
 
 static _Atomic enum log_level min_level = LOG_INFO;
@@ -44,6 +46,25 @@ static void put_str(struct line *line, const char *text)
     put(line, text, strlen(text));
 }
 
+static void put_number(struct line *line, uint64_t value, size_t width,
+                       const char *suffix)
+{
+    char digits[NUMBER_TEXT_BYTES];
+
+    number_format(digits, value, width);
+    put_str(line, digits);
+    put_str(line, suffix);
+}
+
+static void put_code_point(struct line *line, unsigned point)
+{
+    const uint8_t bytes[] = {(uint8_t)(point >> 8), (uint8_t)point};
+    char code[] = "\\u0000";
+
+    hex_encode(bytes, sizeof(bytes), code + 2);
+    put_str(line, code);
+}
+
 /* A JSON string, without the surrounding quotes. What is not UTF-8, as the name of a lock
  * need not be, shows that bytes are there, but not which. */
 static void put_escaped(struct line *line, const char *text)
@@ -66,12 +87,10 @@ static void put_escaped(struct line *line, const char *text)
             put(line, code, 2);
         } else if (control > 0) {
             i += control - 1;
-            snprintf(code, sizeof(code), "\\u%04x", all.ptr[i]);
-            put_str(line, code);
+            put_code_point(line, all.ptr[i]);
         } else if (separator != 0) {
             i += utf8_separator_len(separator) - 1;
-            snprintf(code, sizeof(code), "\\u%04x", separator);
-            put_str(line, code);
+            put_code_point(line, separator);
         } else if (c >= 0x80 && !readable) {
             put_str(line, "\\ufffd");
         } else {
@@ -98,7 +117,7 @@ static void put_name_and_value(struct line *line, const struct log_field *field)
         snprintf(number, sizeof(number), "%" PRId64, field->number);
         break;
     case LOG_FIELD_UINT:
-        snprintf(number, sizeof(number), "%" PRIu64, field->unsigned_number);
+        number_format(number, field->unsigned_number, 1);
         break;
     case LOG_FIELD_HEX:
         snprintf(number, sizeof(number), json ? "\"%016" PRIx64 "\"" : "%016" PRIx64,
@@ -120,18 +139,37 @@ static void put_field(struct line *line, const struct log_field *field)
     }
 }
 
+static uint64_t days_in_year(uint64_t year)
+{
+    return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 366 : 365;
+}
+
+/* gmtime_r takes a lock, which a signal handler must not. */
 static void put_time(struct line *line)
 {
+    uint64_t lengths[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    uint64_t year = 1970;
+    uint64_t month = 0;
     struct timeval now;
-    struct tm parts;
-    char text[40];
-    size_t len;
+    uint64_t seconds;
+    uint64_t day;
 
     gettimeofday(&now, NULL);
-    gmtime_r(&now.tv_sec, &parts);
-    len = strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts);
-    snprintf(text + len, sizeof(text) - len, ".%03dZ", (int)(now.tv_usec / 1000));
-    put_str(line, text);
+    seconds = now.tv_sec > 0 ? (uint64_t)now.tv_sec : 0;
+    for (day = seconds / 86400; day >= days_in_year(year); year++) {
+        day -= days_in_year(year);
+    }
+    lengths[1] += days_in_year(year) - 365;
+    for (; day >= lengths[month]; month++) {
+        day -= lengths[month];
+    }
+    put_number(line, year, 4, "-");
+    put_number(line, month + 1, 2, "-");
+    put_number(line, day + 1, 2, "T");
+    put_number(line, seconds / 3600 % 24, 2, ":");
+    put_number(line, seconds / 60 % 60, 2, ":");
+    put_number(line, seconds % 60, 2, ".");
+    put_number(line, (uint64_t)now.tv_usec / 1000, 3, "Z");
 }
 
 void log_setup(enum log_level level, enum log_format format)
@@ -197,6 +235,16 @@ void log_write_always(enum log_level level, const char *event, const char *msg,
     }
     text[len++] = '\n';
     log_output(slice_of(text, len));
+}
+
+void log_write_directly(enum log_level level, const char *event, const char *msg,
+                        const struct log_field *fields, int n_fields)
+{
+    char text[LOG_LINE_MAX];
+    size_t len = log_line(text, line_format, level, event, msg, fields, n_fields);
+
+    text[len++] = '\n';
+    log_targets_write(slice_of(text, len));
 }
 
 void log_write(enum log_level level, const char *event, const char *msg,

@@ -47,6 +47,11 @@ void log_write(enum log_level level, const char *event, const char *msg,
 void log_write_always(enum log_level level, const char *event, const char *msg,
                       const struct log_field *fields, int n_fields);
 
+/* Writes to the destinations at once, ahead of buffered lines, and may block.
+ * Async-signal-safe if all fields are LOG_TEXT or LOG_UINT. */
+void log_write_directly(enum log_level level, const char *event, const char *msg,
+                        const struct log_field *fields, int n_fields);
+
 /* The line alone, with a final NUL but without its end; returns its length, which leaves
  * room for that. */
 size_t log_line(char text[LOG_LINE_MAX], enum log_format format, enum log_level level,

@@ -182,3 +182,17 @@ bool number_parse_size(const char *text, uint64_t *out)
     }
     return number_parse(text, out);
 }
+
+char *number_format(char *out, uint64_t value, size_t width)
+{
+    size_t len = 0;
+
+    for (uint64_t rest = value; rest > 0 || len < width; rest /= 10) {
+        len++;
+    }
+    out[len] = '\0';
+    for (size_t i = len; i-- > 0; value /= 10) {
+        out[i] = (char)('0' + value % 10);
+    }
+    return out + len;
+}

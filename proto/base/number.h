@@ -4,6 +4,7 @@
 #define KVD_BASE_NUMBER_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/slice.h"
@@ -20,5 +21,10 @@ bool number_parse(const char *text, uint64_t *out);
 
 /* Also accepts a decimal number followed by B, kB, MB, GB, KiB, MiB or GiB. */
 bool number_parse_size(const char *text, uint64_t *out);
+
+/* Writes at least `width` (1 to 20) decimal digits and a NUL, and returns the NUL's
+ * address. Async-signal-safe. */
+#define NUMBER_TEXT_BYTES ((size_t)21)
+char *number_format(char *out, uint64_t value, size_t width);
 
 #endif

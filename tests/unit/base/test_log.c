@@ -4,6 +4,8 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/time.h>
+#include <time.h>
 
 static char last[2 * LOG_LINE_MAX];
 static int n_lines;
@@ -19,6 +21,32 @@ static void start(void)
 {
     log_redirect(keep, NULL);
     log_setup(LOG_INFO, LOG_JSON);
+}
+
+static time_t fixed_time; /* 0: the real time */
+
+int gettimeofday(struct timeval *restrict now, void *restrict zone)
+{
+    *now = (struct timeval){.tv_sec = fixed_time != 0 ? fixed_time : time(NULL),
+                            .tv_usec = 7999};
+    return 0;
+}
+
+Test(log, timestamps_equal_those_of_the_c_library, .init = start)
+{
+    /* Every day until after 2100, which is no leap year. */
+    for (fixed_time = 1; fixed_time < 4200000000; fixed_time += 86399) {
+        char expected[64];
+        struct tm parts;
+
+        strftime(expected, sizeof(expected), "\"%Y-%m-%dT%H:%M:%S.007Z\"",
+                 gmtime_r(&fixed_time, &parts));
+        log_info("tick", "tick");
+        if (strstr(last, expected) == NULL) {
+            cr_assert_fail("%s lacks %s", last, expected);
+        }
+    }
+    fixed_time = 0;
 }
 
 Test(log, line_is_json_with_its_fields, .init = start)
