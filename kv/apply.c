@@ -18,6 +18,7 @@
 #include "base/injected.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "kv/apply_point.h"
 #include "kv/auth/auth_apply.h"
 #include "kv/auth/auth_check.h"
 #include "kv/check.h"
@@ -34,6 +35,8 @@
 #include "kv/write.h"
 
 #define TAG_COMMANDS 0x0a /* field 1 of Batch, length-delimited */
+
+_Thread_local volatile struct apply_progress apply_progress;
 
 /* ---- commands ---- */
 
@@ -301,6 +304,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     enum api_status status;
 
     if (type_of(cmd) == NULL) {
+        apply_progress.is_unreadable = true;
         kv_fail(kv,
                 "entry %" PRIu64 " contains a command that this version of kvd does not "
                 "support; upgrade this member",
@@ -394,6 +398,20 @@ static bool next_command(struct slice *batch, struct slice *out)
     return true;
 }
 
+bool apply_cut_payload(struct slice *payload, uint64_t position)
+{
+    struct slice rest = *payload;
+    struct slice skipped;
+
+    for (uint64_t i = 1; i < position && rest.len > 0; i++) {
+        if (!next_command(&rest, &skipped)) {
+            return false;
+        }
+    }
+    payload->len -= rest.len;
+    return rest.len > 0;
+}
+
 /* The payload is what is left of it. */
 static void apply_payload(struct kv *kv, struct slice *payload)
 {
@@ -406,16 +424,20 @@ static void apply_payload(struct kv *kv, struct slice *payload)
         if (kv->dead) {
             return;
         }
+        apply_progress.command = NULL;
+        apply_progress.point.position++;
         arena_reset(&kv->command);
         if (next_command(payload, &bytes)) {
             cmd = api_decode_own(&kvd__command__command__descriptor, bytes, &kv->command,
                                  &err);
         }
         if (cmd == NULL) {
+            apply_progress.is_unreadable = true;
             kv_fail(kv, "entry %" PRIu64 " cannot be decoded: %s", kv->meta.applied_index,
                     err.code != 0 ? err.text : "it is not a batch of commands");
             return;
         }
+        apply_progress.command = (Kvd__Command__Command *)cmd;
         apply_command(kv, (Kvd__Command__Command *)cmd, &kv->applying.waiters);
     }
 }
@@ -464,5 +486,6 @@ bool kv_apply(struct kv *kv, const struct kv_entry *entry,
     CHECK(kv->in_batch);
     CHECK(entry->index == kv->meta.applied_index + 1);
     CHECK(entry->term >= kv->meta.applied_term);
+    apply_progress.point.entry = entry->index;
     return applying_begin(kv, entry, waiters, apply_entry);
 }

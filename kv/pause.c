@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "kv/apply_point.h"
 #include "kv/kv_private.h"
 
 #define STACK_BYTES (8 * MIB)
@@ -26,6 +27,7 @@ static bool record_progress(struct kv *kv, bool finished)
 {
     struct applying *a = &kv->applying;
 
+    apply_progress = (struct apply_progress){0};
     a->runs = false;
     a->paused = !finished;
     if (finished) {
@@ -50,6 +52,7 @@ bool applying_begin(struct kv *kv, const struct kv_entry *entry,
     a->waited_ns = 0;
     if (a->waiters.pause == NULL) {
         apply(kv);
+        apply_progress = (struct apply_progress){0};
         return true;
     }
     if (a->stack == NULL) {
@@ -79,7 +82,10 @@ static void pause_if_due(struct kv *kv, size_t steps)
     if (a->runs && !kv->dead &&
         (a->waited_ns >= LIMIT_APPLY_TURN_MS * UINT64_C(1000000) ||
          a->waiters.pause(a->waiters.owner, steps))) {
+        const struct apply_progress progress = apply_progress;
+
         coroutine_yield(a->stack);
+        apply_progress = progress;
     }
 }
 

@@ -16,14 +16,15 @@
 #include "node/datadir/discard.h"
 #include "node/datadir/replaced.h"
 #include "node/datadir/unfinished.h"
+#include "node/os/apply_failure.h"
 
 /* Each may also exist as NAME.tmp. */
 static const char *const own_names[] = {
-    "BACKUPS",     "COMMITTED",     "CONVERTING", "CURRENT",        "FORCED",
-    "IDENTITY",    "LOCK",          "MEMBERS",    "NOTES",          "NOTES.old",
-    "NOTES-got",   "NOTES-got.old", "NOTES-lost", "NOTES-lost.old", "PEERS",
-    "PEER_STARTS", "RESTORING",     "RETIRED",    "STARTS",         "log",
-    "vote",        "vote.new",
+    "BACKUPS",     "COMMITTED",     "CONVERTING",       "CURRENT",        "FORCED",
+    "IDENTITY",    "LOCK",          "MEMBERS",          "NOTES",          "NOTES.old",
+    "NOTES-got",   "NOTES-got.old", "NOTES-lost",       "NOTES-lost.old", "PEERS",
+    "PEER_STARTS", "RESTORING",     "RETIRED",          "STARTS",         "log",
+    "vote",        "vote.new",      APPLY_FAILURE_FILE,
 };
 
 static const char *const databases[] = {DATADIR_COPY, (DATADIR_COPY "-backup"),

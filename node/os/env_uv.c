@@ -22,6 +22,7 @@
 #include "base/log_output.h"
 #include "base/mem.h"
 #include "base/process.h"
+#include "node/os/apply_failure.h"
 #include "node/os/lanes_uv.h"
 #include "node/os/net_uv.h"
 
@@ -97,6 +98,7 @@ static void uv_wake(struct env *env)
 static void uv_fatal(struct env *env, const char *text)
 {
     (void)env;
+    apply_failure_report_unreadable();
     log_error("fatal", text);
     log_output_exit(EXIT_FAILURE);
 }

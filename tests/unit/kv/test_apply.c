@@ -1,4 +1,5 @@
 /* Entries: batches of commands, waiters, and what stops the process. */
+#include "kv/apply_point.h"
 #include "tests/unit/kv/fixture.h"
 
 static struct fixture fx;
@@ -126,6 +127,94 @@ Test(apply, reply_that_does_not_fit_leaves_the_write_done)
     cr_expect_eq(fx.status, API_RESPONSE_TOO_LARGE);
     cr_expect_null(fx.response);
     expect_get(&fx, "b", "", 0, "@3 #2 b=1(3,3,1) c=1(3,3,1)");
+}
+
+/* ---- places in an entry ---- */
+
+static struct slice three_puts(void)
+{
+    Kvd__Command__Command *commands[] = {put_command("a", "1"), put_command("b", "1"),
+                                         put_command("c", "1")};
+
+    return batch_of(&fx, commands, 3);
+}
+
+static void show_progress(void *owner, const Kvd__Command__Command *command,
+                          enum api_status status, ProtobufCMessage *response)
+{
+    cr_expect_eq(apply_progress.command, command);
+    show(owner, "%" PRIu64 ":%" PRIu64 " ", apply_progress.point.entry,
+         apply_progress.point.position);
+}
+
+static bool always(void *owner, size_t steps)
+{
+    return true;
+}
+
+Test(apply, progress_names_each_command_and_nothing_during_a_pause)
+{
+    struct text seen = {0};
+    struct kv_waiters waiters = {.applied = show_progress, .owner = &seen};
+    int n_pauses = 0;
+
+    kv_begin(fx.kv);
+    for (uint64_t index = 1; index <= 2; index++) {
+        struct kv_entry entry = {.index = index, .term = 1, .payload = three_puts()};
+
+        for (bool done = kv_apply(fx.kv, &entry, &waiters); !done; n_pauses++) {
+            cr_expect_eq(apply_progress.point.entry, 0);
+            done = kv_resume(fx.kv);
+        }
+        cr_expect_eq(apply_progress.point.entry, 0);
+        waiters.pause = always;
+    }
+    kv_commit(fx.kv);
+
+    cr_expect_geq(n_pauses, 3);
+    cr_expect_str_eq(seen.bytes, "1:1 1:2 1:3 2:1 2:2 2:3 ");
+    free(seen.bytes);
+}
+
+Test(apply, a_cut_payload_has_the_commands_before_the_position)
+{
+    struct slice payload = three_puts();
+
+    cr_expect_not(apply_cut_payload(&(struct slice){0}, 1));
+    cr_expect_not(apply_cut_payload(&payload, 4));
+    payload = three_puts();
+    cr_assert(apply_cut_payload(&payload, 3));
+    kv_begin(fx.kv);
+    fixture_entry(&fx, payload);
+    kv_commit(fx.kv);
+
+    expect_get(&fx, "a", "", 0, "@3 #2 a=1(2,2,1) b=1(3,3,1)");
+}
+
+static void note_progress(void *owner, const char *text)
+{
+    *(struct apply_progress *)owner = apply_progress;
+}
+
+Test(apply, an_undecodable_command_has_a_place_at_which_its_payload_can_be_cut)
+{
+    struct slice good = three_puts();
+    uint8_t *bytes = arena_zero(&fx.arena, good.len + 1);
+    struct slice payload = slice_of(memcpy(bytes, good.ptr, good.len), good.len + 1);
+    struct apply_progress failed = {0};
+
+    fx.kv->fatal = note_progress;
+    fx.kv->fatal_owner = &failed;
+    kv_begin(fx.kv);
+    fixture_entry(&fx, payload);
+    kv_commit(fx.kv);
+
+    cr_expect(failed.is_unreadable);
+    cr_expect_null(failed.command);
+    cr_expect_eq(failed.point.entry, 1);
+    cr_assert_eq(failed.point.position, 4);
+    cr_expect(apply_cut_payload(&payload, 4));
+    cr_expect_eq(payload.len, good.len);
 }
 
 /* ---- what ends it ---- */
