@@ -13,9 +13,11 @@
 #include "cli/command.h"
 #include "cli/history/at_option.h"
 #include "cli/history/recover.h"
+#include "cli/history/restore_files.h"
 #include "cli/input.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
+#include "node/os/apply_failure.h"
 
 #define FIELD(name) offsetof(struct recover_options, name)
 
@@ -24,6 +26,7 @@ static const struct option_spec specs[] = {
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
     {"from", 0, OPTION_TEXT, FIELD(from), "FILE",
      "read this backup, a tree of backups, or a data directory that is not in use"},
+    {"stop-before", 0, OPTION_TEXT, FIELD(stop_before), "ENTRY:POS", STOP_BEFORE_HELP},
     {"pipe", 0, OPTION_TEXT, FIELD(pipe), "COMMAND",
      "pipe the backup through this shell command, for example to decrypt it"},
     {"to-prefix", 0, OPTION_TEXT, FIELD(to_prefix), "PREFIX",
@@ -264,6 +267,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
     enum exit_code code;
 
     (void)n_args;
+    /* --rev selects a revision within the state that is read. */
+    if (restore_files_parse_stop(options->stop_before, options->from, options->at != NULL,
+                                 &source.stop, err) != 0) {
+        return EXIT_ARGUMENTS;
+    }
     if (usage_error(options) != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", usage_error(options));
     }

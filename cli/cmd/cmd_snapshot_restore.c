@@ -11,6 +11,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 #include "node/backup/backup_folders.h"
+#include "node/os/apply_failure.h"
 
 #define KEYS_SHOWN 100
 
@@ -20,6 +21,8 @@ struct options {
     const char *pipe;
     int64_t to_revision;
     const char *to_time;
+    const char *stop_before;
+    struct apply_point stop; /* parsed from it */
     bool allow_gap;
     bool skip_hash_check;
     bool mark_compacted;
@@ -53,6 +56,8 @@ static const struct option_spec specs[] = {
      "restore to revision N using the archived Raft log"},
     {"to-time", 0, OPTION_TEXT, offsetof(struct options, to_time), "TIME",
      "restore to this time: 2h (ago), 15:30 or \"2026-12-18 15:30\""},
+    {"stop-before", 0, OPTION_TEXT, offsetof(struct options, stop_before), "ENTRY:POS",
+     STOP_BEFORE_HELP},
     {"allow-gap", 0, OPTION_FLAG, offsetof(struct options, allow_gap), NULL,
      "accept an older state if archive files are missing or damaged"},
     {"wal-dir", 0, OPTION_TEXT, offsetof(struct options, wal_dir), "DIR",
@@ -192,6 +197,7 @@ static int restore(struct session *session, const struct options *options,
                                 .locks = &locks,
                                 .sources = stderr,
                                 .pipe = options->pipe,
+                                .stop = options->stop,
                                 .allow_gap = options->allow_gap,
                                 .skip_hash_check = options->skip_hash_check,
                                 .report = on_restored,
@@ -253,6 +259,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(
             err, EXIT_ARGUMENTS,
             "specify either --to-revision (at least 1) or --to-time, not both");
+    }
+    if (restore_files_parse_stop(options->stop_before, args[0],
+                                 options->to_revision != 0 || options->to_time != NULL,
+                                 &options->stop, err) != 0) {
+        return EXIT_ARGUMENTS;
     }
     if (options->restore.bump < 0 && options->restore.bump != NO_BUMP) {
         return command_fail(err, EXIT_INPUT, "--bump-revision must be at least 1");

@@ -76,6 +76,7 @@ char *recover_command_text(const struct session *session, const char *prefix,
     add_word(&line, "--exact");
     add_number(&line, "--rev", options->rev, "");
     add_option(&line, "--from", options->from);
+    add_option(&line, "--stop-before", options->stop_before);
     add_option(&line, "--pipe", options->pipe);
     add_option(&line, "--to-prefix", options->to_prefix);
     if (options->start_rev != 0) {

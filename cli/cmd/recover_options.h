@@ -8,6 +8,7 @@ struct recover_options {
     int64_t rev;
     const char *at;
     const char *from;
+    const char *stop_before;
     const char *pipe;
     const char *to_prefix;
     int64_t start_rev;

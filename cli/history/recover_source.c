@@ -78,9 +78,10 @@ static int open_file(struct recover_source *source, const char *path, const char
 
     log_setup(LOG_WARN, LOG_CONSOLE);
     if (rc == 0) {
-        rc = recover_source_is_tree(path)
+        rc = source->stop.entry == 0 && recover_source_is_tree(path)
                  ? open_tree(source, path, pipe, directory, err)
-                 : backup_read_open(&source->file, path, pipe, directory, err);
+                 : backup_read_open(&source->file, path, pipe, source->stop, directory,
+                                    err);
     }
     if (rc == 0 && source->revision == 0) {
         source->revision = backup_read_revision(source->file);

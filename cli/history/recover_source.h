@@ -10,9 +10,10 @@
 struct recover_source {
     struct session *session;
     struct slice prefix;
-    int64_t revision;     /* 0: recover_source_open determines it */
-    int64_t at_ms;        /* out: the time of that state; 0: unknown */
-    key_cursor_read read; /* if set, it supplies the keys, and nothing is opened */
+    int64_t revision;        /* 0: recover_source_open determines it */
+    int64_t at_ms;           /* out: the time of that state; 0: unknown */
+    struct apply_point stop; /* if it names a place, --from is a data directory */
+    key_cursor_read read;    /* if set, it supplies the keys, and nothing is opened */
     void *owner;
     struct backup_read *file; /* private, as all below */
     struct member_backup *member;

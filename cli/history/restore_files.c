@@ -22,6 +22,7 @@
 #include "node/backup/backup_folders.h"
 #include "node/backup/backup_pipe.h"
 #include "node/offline/member_dir.h"
+#include "node/os/apply_failure.h"
 
 #define DAMAGED_MAX 32  /* files to skip before giving up */
 #define OPEN_MAX    128 /* archive files; a member merges at most its last 64 */
@@ -597,6 +598,19 @@ static char *find_archives(const char *path)
                : mem_strdup(path);
 }
 
+int restore_files_parse_stop(const char *text, const char *path, bool has_target,
+                             struct apply_point *out, struct err *err)
+{
+    if (text != NULL && has_target) {
+        return err_set(err, ERR_INVALID,
+                       "--stop-before cannot be combined with a revision or a time");
+    }
+    if (text != NULL && path == NULL) {
+        return err_set(err, ERR_INVALID, "--stop-before needs --from");
+    }
+    return apply_failure_parse(text, out, err);
+}
+
 int restore_files_run(const struct restore_files *how, const char *path,
                       struct backup_goal *goal, struct err *err)
 {
@@ -621,7 +635,9 @@ int restore_files_run(const struct restore_files *how, const char *path,
     if (how->backup_dir != NULL) {
         backup_locks_share_running(how->locks, how->backup_dir, how->backup_dir);
     }
-    if (stat(path, &file) == 0 && S_ISDIR(file.st_mode)) {
+    if (how->stop.entry != 0) {
+        choice.data_dir = mem_strdup(path);
+    } else if (stat(path, &file) == 0 && S_ISDIR(file.st_mode)) {
         bool is_planned = plan(path, goal, &backups, err) == 0;
 
         if (is_planned) {

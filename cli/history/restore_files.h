@@ -11,6 +11,7 @@
 
 #include "node/backup/backup_plan.h"
 #include "node/offline/restore.h"
+#include "node/os/apply_failure.h"
 
 /* Valid only during the report. */
 struct restore_outcome {
@@ -24,6 +25,7 @@ struct restore_outcome {
 struct restore_files {
     struct restore_options restore;
     const char *pipe;
+    struct apply_point stop; /* if it names a place, the source is a data directory */
     bool allow_gap;
     bool skip_hash_check;
     bool keeps_reserve; /* of disk space for a member; the directory must exist */
@@ -39,6 +41,11 @@ struct restore_files {
     void (*report)(void *owner, const struct restore_outcome *outcome);
     void *owner;
 };
+
+/* Parses --stop-before, which may be NULL, and checks it against the source and against
+ * any other target. */
+int restore_files_parse_stop(const char *text, const char *path, bool has_target,
+                             struct apply_point *out, struct err *err);
 
 /* Calls how->report after a success. Plans again, with a warning, without each file that
  * proves unusable. If no plan is left, the error is about the last such file. */

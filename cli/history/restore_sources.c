@@ -83,7 +83,7 @@ int restore_sources_load(const struct restore_files *how, const char *dir,
     if (rc == 0) {
         rc = data_copy_make(out, dir,
                             how->allow_gap ? DATA_COPY_READABLE : DATA_COPY_STORED,
-                            restore_path(restore), err);
+                            how->stop, restore_path(restore), err);
     }
     if (rc == 0 && !out->is_member) {
         rc = err_set(err, ERR_INVALID,
@@ -95,6 +95,13 @@ int restore_sources_load(const struct restore_files *how, const char *dir,
     if (rc == 0 && choice != NULL) {
         print_source(how->sources, dir, "data directory up to", out->about.revision,
                      out->about.taken_ms);
+    }
+    if (rc == 0 && choice != NULL && how->stop.entry != 0) {
+        add_warning(choice,
+                    mem_printf("the restore omits position %" PRIu64 " of entry %" PRIu64
+                               " and all that follows. If the failed command is "
+                               "repeated, it can stop the new cluster too",
+                               how->stop.position, how->stop.entry));
     }
     if (rc == 0 && choice != NULL && out->doubt.code != 0) {
         add_warning(choice, mem_strdup(out->doubt.text));

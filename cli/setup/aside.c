@@ -9,6 +9,7 @@
 #include "base/minmax.h"
 #include "cli/setup/admin.h"
 #include "node/offline/state_facts.h"
+#include "node/os/apply_failure.h"
 
 /* ---- comparing ---- */
 
@@ -123,6 +124,33 @@ static const char *state_verdict(struct installation *in, const struct aside_dat
            "need it";
 }
 
+/* A command that stopped the member would stop the reader too. */
+static const char *advise_reading(struct installation *in, const struct aside_data *old,
+                                  const char *dir, const char *path)
+{
+    struct apply_point failed = apply_failure_read(dir);
+    bool stops = failed.entry > old->applied_index && failed.entry <= old->last.index;
+    const char *text = installation_printf(
+        in,
+        "To compare its keys, except those that it deleted, or without --dry-run to "
+        "recover the missing ones:\n\n"
+        "  kvctl recover \"\" --from %s%s --dry-run\n\n",
+        path,
+        stops ? installation_printf(in, " --stop-before %" PRIu64 ":%" PRIu64,
+                                    failed.entry, failed.position)
+              : "");
+
+    if (stops || old->last.index <= old->applied_index) {
+        return text;
+    }
+    return installation_printf(
+        in,
+        "%sThat reads only its database, and its Raft log has %" PRIu64
+        " further entries. To read them too, make a test copy and start it:\n\n"
+        "  kvd init --from %s --test\n\n",
+        text, old->last.index - old->applied_index, path);
+}
+
 const char *aside_describe(struct installation *in, const char *dir, const char *shown,
                            const struct aside_history *cluster, bool is_test_copy)
 {
@@ -169,20 +197,7 @@ const char *aside_describe(struct installation *in, const char *dir, const char 
                                    "  kvctl revision advance --yes\n\n",
                                    text);
     }
-    text = installation_printf(in,
-                               "%sTo compare its keys, except those that it deleted, or "
-                               "without --dry-run to recover the missing ones:\n\n"
-                               "  kvctl recover \"\" --from %s --dry-run\n\n",
-                               text, path);
-    if (old->last.index <= old->applied_index) {
-        return text;
-    }
-    return installation_printf(
-        in,
-        "%sThat reads only its database, and its Raft log has %" PRIu64
-        " further entries. To read them too, make a test copy and start it:\n\n"
-        "  kvd init --from %s --test\n\n",
-        text, old->last.index - old->applied_index, path);
+    return installation_printf(in, "%s%s", text, advise_reading(in, old, dir, path));
 }
 
 /* ---- the result ---- */

@@ -240,6 +240,10 @@ static const char *find_remedy(const struct installation *in,
         return "To keep that data, see that container's log. To discard it, remove that "
                "container's volume";
     }
+    if (in->options.stop_before != NULL && other->state != CONTAINER_INTERRUPTED) {
+        return "If it also logs apply-failed, stop that container and repeat this "
+               "command";
+    }
     if (in->goal == GOAL_SURVIVOR && other->state != CONTAINER_INTERRUPTED) {
         return "That member was not compared with this one. If it has just started, "
                "repeat this command. To lose any writes that only it has, add --force";

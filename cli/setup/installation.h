@@ -24,6 +24,7 @@
 #include "cli/setup/plan.h"
 #include "cli/setup/record.h"
 #include "command.pb-c.h"
+#include "node/os/apply_failure.h"
 #include "node/pki/cert.h"
 
 /* NULL or 0: not given. */
@@ -47,6 +48,8 @@ struct setup_options {
     bool from_survivor;
     const char *at;
     int64_t revision;
+    const char *stop_before;
+    struct apply_point stop; /* parsed from it */
     int64_t past;
     const char *pipe;
     const char *ca_key;

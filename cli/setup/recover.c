@@ -22,6 +22,7 @@
 #include "cli/setup/network.h"
 #include "cli/setup/owner.h"
 #include "cli/setup/replacement.h"
+#include "cli/setup/service.h"
 #include "cli/setup/standing.h"
 #include "node/backup/backup_folders.h"
 #include "node/pki/trust_dir.h"
@@ -244,7 +245,7 @@ static void report_old_data(struct recovery *r)
     if (in->goal != GOAL_RESTORE || replacement_is_running(in)) {
         return;
     }
-    if (r->is_own_data && !in->options.allow_gap) {
+    if (r->is_own_data && !in->options.allow_gap && in->options.stop_before == NULL) {
         add_line(
             r, "The old data is the source of this restore, so it has no later writes.");
         return;
@@ -376,6 +377,16 @@ static int commit(struct recovery *r, struct err *err)
     return replacement_commit(in, err);
 }
 
+/* A member that fails at an entry never settles, and its supervisor keeps restarting it
+ * on the data that is to be read. */
+static int settle_container(struct installation *in, struct err *err)
+{
+    if (in->options.stop_before == NULL) {
+        return container_setup_settle(in, err);
+    }
+    return in->options.dry_run ? 0 : service_stop(in, err);
+}
+
 int setup_recover(struct installation *in, struct err *err)
 {
     struct recovery *r = arena_zero(&in->arena, sizeof(*r));
@@ -383,7 +394,7 @@ int setup_recover(struct installation *in, struct err *err)
 
     r->in = in;
     r->intent = recovery_plan_intent(&in->options);
-    rc = in->container != NULL ? container_setup_settle(in, err) : 0;
+    rc = in->container != NULL ? settle_container(in, err) : 0;
     if (rc == 0) {
         rc = prepare(r, err);
     }

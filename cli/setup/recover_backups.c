@@ -107,6 +107,7 @@ static int restore(struct recovery *r, struct err *err)
         .revision = o->revision, .allow_gap = o->allow_gap, .short_options = true};
     struct restore_files how = {.restore = r->restore,
                                 .pipe = o->pipe,
+                                .stop = o->stop,
                                 .allow_gap = o->allow_gap,
                                 .keeps_reserve = true,
                                 .drops_revoked_keys = r->intent != WANT_TEST,
@@ -184,6 +185,15 @@ static void note_survivors(struct recovery *r)
                 "revision %" PRId64 "; nothing was changed. Run kvd init --from-survivor "
                 "on its machine or, to lose those writes, add --force",
                 r->state.revision, old_member_name(member), revision);
+        } else if (member->status == NULL && member->running && member->asked &&
+                   r->in->options.stop_before != NULL) {
+            r->found[FINDING_BETTER_SURVIVOR] = installation_printf(
+                r->in,
+                "%s is still running or restarting, and may have later writes; nothing "
+                "was changed. If it also logs apply-failed, stop it and repeat this "
+                "command. Otherwise run kvd init --from-survivor on its machine",
+                old_member_name(member));
+            return;
         } else if (member->status == NULL && member->running && member->asked) {
             r->found[FINDING_BETTER_SURVIVOR] = installation_printf(
                 r->in,

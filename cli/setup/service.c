@@ -96,6 +96,9 @@ static int run(const struct installation *in, const char *const *argv, bool is_k
     if (pid < 0 || waitpid(pid, &status, 0) != pid) {
         return err_set(err, ERR_IO, "cannot run %s: %s", argv[0], strerror(errno));
     }
+    if (WIFSIGNALED(status) && output[0] != '\0') { /* it may name a remedy */
+        (void)fprintf(stderr, "%s\n", output);
+    }
     if (status != 0) {
         return err_set(err, ERR_IO, "%s %s failed: %s", argv[0], argv[1],
                        WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : output);

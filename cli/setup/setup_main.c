@@ -13,6 +13,7 @@
 #include "base/utf8.h"
 #include "cli/help.h"
 #include "cli/history/moment.h"
+#include "cli/history/restore_files.h"
 #include "cli/input.h"
 #include "cli/print/fill.h"
 #include "cli/secret.h"
@@ -25,13 +26,14 @@
 #include "cli/setup/supervise.h"
 #include "cli/setup/trust_owner.h"
 #include "cli/trust/lifetime_option.h"
+#include "node/os/apply_failure.h"
 
 #define EXIT_USAGE 2 /* as kvd's for an invalid configuration */
 #define TIMEOUT_MS (INT64_C(5) * 60 * 1000)
 
 #define AT(field) offsetof(struct setup_options, field)
 
-#define N_INIT_SPECS 11 /* the last ones, which kvd join does not have */
+#define N_INIT_SPECS 12 /* the last ones, which kvd join does not have */
 
 static const struct option_spec specs[] = {
     {"address", 0, OPTION_TEXT, AT(address), "HOST[:PORT]",
@@ -71,6 +73,8 @@ static const struct option_spec specs[] = {
      "\"2026-12-18 "
      "15:30\" (default: the latest)"},
     {"rev", 0, OPTION_NUMBER, AT(revision), "N", "with --from: restore this revision"},
+    {"stop-before", 0, OPTION_TEXT, AT(stop_before), "ENTRY:POS",
+     "with --from: " STOP_BEFORE_HELP},
     {"pipe", 0, OPTION_TEXT, AT(pipe), "COMMAND",
      "with --from: pipe each file through this shell command, for example to decrypt it"},
     {"allow-gap", 0, OPTION_FLAG, AT(allow_gap), NULL,
@@ -207,6 +211,7 @@ static int describe_source(struct installation *in, struct err *err)
         {"from", o->from},
         {"at", o->at},
         {"rev", o->revision ? installation_printf(in, "%" PRId64, o->revision) : NULL},
+        {"stop-before", o->stop_before},
         {"past", o->past ? installation_printf(in, "%" PRId64, o->past) : NULL},
         {"ca-key", o->ca_key}};
     int64_t at_ms;
@@ -216,6 +221,11 @@ static int describe_source(struct installation *in, struct err *err)
     }
     if (o->at != NULL && moment_parse(o->at, moment_now_ms(), &at_ms, err) != 0) {
         return err_prefix(err, err->code, "--at");
+    }
+    if (restore_files_parse_stop(o->stop_before, o->from,
+                                 o->at != NULL || o->revision != 0, &in->options.stop,
+                                 err) != 0) {
+        return err->code;
     }
     if (o->from != NULL || o->from_survivor) {
         in->goal = o->from != NULL ? GOAL_RESTORE : GOAL_SURVIVOR;

@@ -121,15 +121,15 @@ static int finish_open(struct backup_read **out, struct backup_read *read, int r
 }
 
 int backup_read_open(struct backup_read **out, const char *path, const char *pipe,
-                     const char *directory, struct err *err)
+                     struct apply_point stop, const char *directory, struct err *err)
 {
     struct backup_read *read = mem_zero(sizeof(*read));
     struct data_copy ignored;
     int rc;
 
     read->copy = mem_printf("%s/state.db", directory);
-    rc = data_copy_is_source(path)
-             ? data_copy_make(&ignored, path, DATA_COPY_COMMITTED, read->copy, err)
+    rc = stop.entry != 0 || data_copy_is_source(path)
+             ? data_copy_make(&ignored, path, DATA_COPY_COMMITTED, stop, read->copy, err)
              : copy_backup(path, pipe, read->copy, err);
     return finish_open(out, read, rc, err);
 }

@@ -7,15 +7,17 @@
 
 #include "base/arena.h"
 #include "base/err.h"
+#include "kv/apply_point.h"
 #include "rpc.pb-c.h"
 
 struct backup_read;
 
 /* Works on a verified copy in the given private directory, which the caller empties
  * afterward; path is not changed. pipe is a shell command that decodes a backup file, or
- * NULL. Returns ERR_INVALID or ERR_CORRUPT for unusable input, or ERR_IO. */
+ * NULL. `stop` is for a data directory (data_copy.h). Returns ERR_INVALID or ERR_CORRUPT
+ * for unusable input, or ERR_IO. */
 int backup_read_open(struct backup_read **out, const char *path, const char *pipe,
-                     const char *directory, struct err *err);
+                     struct apply_point stop, const char *directory, struct err *err);
 
 /* Opens a database that the caller has made for this purpose, without a copy. */
 int backup_read_open_own(struct backup_read **out, const char *database, struct err *err);

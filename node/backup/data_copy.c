@@ -26,6 +26,7 @@
 #include "node/datadir/database.h"
 #include "node/datadir/entry.h"
 #include "node/datadir/identity.h"
+#include "node/os/apply_failure.h"
 #include "node/os/env_blocking.h"
 #include "raftlog/follow.h"
 
@@ -34,6 +35,8 @@
 struct copier {
     const char *dir;
     enum data_copy_extent extent;
+    struct apply_point stop;
+    bool has_stopped; /* exactly there */
     struct env env;
     struct kv *kv;
     struct err fatal;
@@ -155,6 +158,7 @@ static int copy_file(const char *database, const char *target, const char *suffi
 
 static void on_fatal(void *owner, const char *text)
 {
+    apply_failure_report_unreadable();
     err_set(&((struct copier *)owner)->fatal, ERR_IO, "%s", text);
 }
 
@@ -186,8 +190,15 @@ static void apply_until(struct copier *c, uint64_t last)
     while (c->fatal.code == 0 &&
            raftlog_follow_next(&follow, &entry, &(struct err){0}) == 1 &&
            entry.term >= kv_applied_term(c->kv)) {
-        const struct kv_entry kv_entry = entry_for_state(&entry);
+        struct kv_entry kv_entry = entry_for_state(&entry);
 
+        if (entry.index == c->stop.entry) {
+            c->has_stopped = c->stop.position == 0 ||
+                             apply_cut_payload(&kv_entry.payload, c->stop.position);
+            if (c->stop.position == 0 || !c->has_stopped) {
+                break;
+            }
+        }
         kv_begin(c->kv);
         kv_apply(c->kv, &kv_entry, NULL);
         kv_commit(c->kv);
@@ -249,6 +260,46 @@ static int apply_stored(struct copier *c, struct err *err)
                    "the Raft log in %s is damaged or incomplete, and may hold writes "
                    "after entry %" PRIu64,
                    c->dir, kv_applied_index(c->kv));
+}
+
+#define USE_FAILED_MEMBER                                                                \
+    "copy --stop-before from a member's apply-failed event, and specify that member's "  \
+    "data directory"
+
+/* A deposed leader's log can have other entries under the same indexes, so the member
+ * must have known that the entry is committed. One that failed at it did. */
+static int apply_before_stop(struct copier *c, struct err *err)
+{
+    uint64_t index;
+    uint64_t term;
+
+    if (kv_applied_index(c->kv) >= c->stop.entry) {
+        return err_set(err, ERR_INVALID,
+                       "the database in %s already includes entry %" PRIu64
+                       "; " USE_FAILED_MEMBER,
+                       c->dir, c->stop.entry);
+    }
+    if (continues_state(c)) {
+        apply_until(c, c->stop.entry);
+    }
+    if (!c->has_stopped) {
+        return err_set(err, ERR_INVALID,
+                       "the Raft log in %s has no position %" PRIu64 " in entry %" PRIu64
+                       ", or is damaged before it; " USE_FAILED_MEMBER,
+                       c->dir, c->stop.position, c->stop.entry);
+    }
+    if (commit_mark_read(c->env.disk, c->dir, &index, &term) && index >= c->stop.entry) {
+        return 0;
+    }
+    err_set(&c->out->doubt, ERR_INVALID,
+            "%s does not record entry %" PRIu64
+            " as committed, and may lack acknowledged writes",
+            c->dir, c->stop.entry);
+    return c->extent == DATA_COPY_READABLE
+               ? 0
+               : err_set(err, ERR_INVALID, "%s; " USE_FAILED_MEMBER "%s",
+                         c->out->doubt.text,
+                         c->extent == DATA_COPY_STORED ? ", or add --allow-gap" : "");
 }
 
 static int apply_log(struct copier *c, struct err *err)
@@ -329,7 +380,9 @@ static int complete(struct copier *c, const char *target, struct err *err)
         (void)kv_peek(c->env.disk, target, note_applied, c->out, &(struct err){0});
         return err_prefix(err, rc, "the database in %s is unusable", c->dir);
     }
-    rc = apply_log(c, err);
+    apply_failure_watch_copy();
+    rc = c->stop.entry != 0 ? apply_before_stop(c, err) : apply_log(c, err);
+    apply_failure_unwatch();
     if (rc == 0 && c->fatal.code == 0) {
         describe(c);
         rc = kv_close_checked(c->kv, err);
@@ -358,9 +411,9 @@ static int lock_directory(const char *dir, int *fd, struct err *err)
 }
 
 int data_copy_make(struct data_copy *out, const char *dir, enum data_copy_extent extent,
-                   const char *target, struct err *err)
+                   struct apply_point stop, const char *target, struct err *err)
 {
-    struct copier c = {.dir = dir, .extent = extent, .out = out};
+    struct copier c = {.dir = dir, .extent = extent, .stop = stop, .out = out};
     char *database = NULL;
     uint64_t index;
     uint64_t term;
@@ -370,7 +423,8 @@ int data_copy_make(struct data_copy *out, const char *dir, enum data_copy_extent
     *out = (struct data_copy){.is_in_use = rc == ERR_INVALID};
     env_blocking_init(&c.env);
     if (rc == 0 && (database = choose_database(dir)) == NULL) {
-        rc = err_set(err, ERR_INVALID, "%s has no database", dir);
+        rc = err_set(err, ERR_INVALID, "%s has no database%s", dir,
+                     stop.entry != 0 ? "; " USE_FAILED_MEMBER : "");
     }
     rc = rc == 0 ? copy_file(database, target, "", err) : rc;
     rc = rc == 0 ? copy_file(database, target, "-wal", err) : rc;

@@ -9,6 +9,7 @@
 #include "api/backup.h"
 #include "api/timeline.h"
 #include "base/err.h"
+#include "kv/apply_point.h"
 
 enum data_copy_extent {
     DATA_COPY_COMMITTED, /* the entries that the member knew to be committed */
@@ -33,8 +34,10 @@ uint64_t data_copy_bytes(const char *dir);
 
 /* Creates `target`, which the caller removes, also after a failure. Returns ERR_INVALID
  * or ERR_CORRUPT for a directory that is unusable or in use, or ERR_IO. After a
- * failure, about.index is the last entry that the member is known to have had, or 0. */
+ * failure, about.index is the last entry that the member is known to have had, or 0.
+ * If `stop` names a place, the result has exactly what precedes it; the Raft log must
+ * hold that place, and only DATA_COPY_READABLE accepts one that may be uncommitted. */
 int data_copy_make(struct data_copy *out, const char *dir, enum data_copy_extent extent,
-                   const char *target, struct err *err);
+                   struct apply_point stop, const char *target, struct err *err);
 
 #endif

@@ -192,7 +192,7 @@ Test(inspection, a_restore_reads_the_database_that_was_put_back)
     inspect();
 
     cr_assert_eq(data_copy_make(&copy, members[1].config.data_dir, DATA_COPY_COMMITTED,
-                                target, &err),
+                                (struct apply_point){0}, target, &err),
                  0, "%s", err.text);
     cr_expect(found->is_put_back);
     cr_expect_eq(copy.about.index, found->database.applied_index);
