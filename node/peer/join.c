@@ -59,6 +59,16 @@ static size_t count_configured_urls(const struct config *config)
     return n;
 }
 
+static bool can_send_name(const struct join *join)
+{
+    struct buf frame = BUF_INIT(LIMIT_PEER_HELLO);
+    bool fits =
+        hello_ask(join->config, &join->trust, join->epoch, join->replaces, &frame);
+
+    buf_close(&frame);
+    return fits;
+}
+
 int join_begin(struct join *join, const struct config *config, struct env *env,
                const struct trust_view *view, bool replaces, struct membership *saved,
                struct err *err)
@@ -77,6 +87,13 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
     if (saved != NULL) {
         join->saved = *saved;
         saved->n = 0;
+    }
+    if (!can_send_name(join)) {
+        join_close(join);
+        return err_set(err, ERR_INVALID,
+                       "--name: %zu bytes are too long for a join request, which holds "
+                       "%d KiB including the peer URLs; choose a shorter name",
+                       strlen(config->name), (int)(LIMIT_PEER_HELLO / KIB));
     }
     if (url_of(join, 0) == NULL) {
         join_close(join);
