@@ -1,8 +1,8 @@
 #!/usr/bin/env tests/tools/python
 """Follows the guide in order, on machines with its addresses and the packages' paths.
 
-Each command runs in a shell as it is printed, and must print the lines that follow it. Only two
-placeholders are filled in: TOKEN and the example's time. The test itself does only what the guide's
+Each command runs in a shell as it is printed, and must print the lines that follow it. The only
+placeholders are TOKEN and the examples' time and entry. The test itself does only what the guide's
 prose asks for. The machines are those of tests/operator, so the test needs root.
 test_runbooks_backup.py runs the off-site command.
 """
@@ -13,7 +13,7 @@ import subprocess
 import time
 import unittest
 
-from tests.harness import manual
+from tests.harness import fatal_bug, manual
 from tests.harness.cluster import ROOT, eventually, reference_etcd
 from tests.harness.managed import SECONDS
 from tests.harness.managed_runbook import console_steps, missing_lines
@@ -140,9 +140,12 @@ class Guide(manual.PageTest):
         self.disaster("Recover from quorum loss")
 
         self.wait_archived()
+        bug = fatal_bug.build("/run/bin")
         for machine in (m3, m2, m1):
             machine.stop()
+            machine.environment["LD_PRELOAD"] = bug
         self.disaster("Restore a cluster")
+        self.fail_every_member()
 
         self.wait_archived()
         self.pass_second()
@@ -151,6 +154,41 @@ class Guide(manual.PageTest):
         self.wait_archived()
         self.look_at_the_past()
         self.disaster("Point-in-time recovery")
+
+    def fail_every_member(self):
+        """The bug stays in every member and in the restore."""
+        members = [self.machines[name] for name in PROMPTS[:3]]
+        holder = self.start("app", "kvctl lock /locks/app/held --ttl 10m -- sh -c "
+                                   "'echo $KVD_LOCK_TOKEN; while [ ! -e done ]; do sleep 1; done'")
+        writers = [self.start("app", "sh -c 'i=0; while i=$((i+1)); [ ! -e done ]; do kvctl put "
+                                     "/app/w/%d-$i x >&2 && echo /app/w/%d-$i; sleep 0.1; done'"
+                              % (number, number)) for number in range(2)]
+        eventually("the clients work", lambda: holder.lines and all(
+            len(writer.lines) > 2 for writer in writers), SECONDS)
+        lease = self.must("app", "kvctl lease grant 600").split()[1]
+        sender = self.start("app", "kvctl put /app%s x --lease %s" % (fatal_bug.ABORTS, lease))
+
+        def failures():
+            return [fatal_bug.events(pathlib.Path(member.log_path).read_text("utf-8"))
+                    for member in members]
+
+        eventually("m1 fails again after its restart", lambda: len(failures()[0]) > 1, SECONDS)
+        event = failures()[0][0]
+        self.assertEqual((event["request"], event["user"]), ("put", "app"))
+        self.assertIn(self.machines["app"].address, event["address"])
+        sender.process.kill()
+        self.examples["1207:1"] = fatal_bug.place(event)
+        self.assertEqual(event["remedy"],
+                         "kvd init --from /var/lib/kvd --stop-before " + fatal_bug.place(event))
+
+        self.disaster("Restore before a failed command")
+        for member in members:
+            member.unit.crash = None
+        self.must("app", "kvctl lock /locks/app/held --try -- true; [ $? = 121 ] && touch done")
+        self.assertEqual([client.process.wait(SECONDS) for client in (holder, *writers)], [0] * 3)
+        keys = self.must("app", "kvctl get /app/ --prefix --keys-only").split()
+        self.assertEqual([key for writer in writers for key in writer.lines if key not in keys], [])
+        self.assertNotIn("/app" + fatal_bug.ABORTS, keys)
 
     def look_at_the_past(self):
         """In one shell, which has the copy as a background job. The query waits for its start."""
