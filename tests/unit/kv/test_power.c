@@ -119,7 +119,7 @@ static void expect_sound(void)
     sqlite3_close(conn);
 }
 
-static void run_seed(uint64_t seed, int lives, uint64_t turns_max, size_t value_max)
+static void open_disk(uint64_t seed)
 {
     memset(&fx, 0, sizeof(fx));
     sim = sim_disk_new(seed);
@@ -133,15 +133,24 @@ static void run_seed(uint64_t seed, int lives, uint64_t turns_max, size_t value_
     cr_assert_eq(fx.env.disk->ops->mkdir(fx.env.disk, "/data"), 0);
     fx.env.disk->ops->sync_dir(fx.env.disk, "/");
     durable = 0;
+}
 
+static void close_disk(void)
+{
+    sim_vfs_detach(fx.env.disk);
+    sim_disk_free(sim);
+    arena_close(&fx.arena);
+}
+
+static void run_seed(uint64_t seed, int lives, uint64_t turns_max, size_t value_max)
+{
+    open_disk(seed);
     for (int i = 0; i < lives; i++) {
         live(turns_max, value_max);
         sim_disk_crash(sim);
         expect_sound();
     }
-    sim_vfs_detach(fx.env.disk);
-    sim_disk_free(sim);
-    arena_close(&fx.arena);
+    close_disk();
 }
 
 Test(power, cuts_lose_nothing_that_was_made_durable, .timeout = 120)
@@ -157,5 +166,42 @@ Test(power, cuts_during_checkpoints_lose_nothing_either, .timeout = 120)
     log_redirect(drop_line, NULL);
     for (uint64_t seed = 1; seed <= 6; seed++) {
         run_seed(seed, 4, 150, 60000);
+    }
+}
+
+/* Returns whether the first process got through its start before it was killed. */
+static bool kill_start_then_cut_power(uint64_t seed, uint64_t calls)
+{
+    bool has_started;
+
+    open_disk(seed);
+    cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
+    fixture_stop(&fx);
+    sim_disk_die_after(sim, calls);
+    has_started = fixture_try_open(&fx) == 0;
+    sim_disk_set_dead(sim, true);
+    fixture_stop(&fx);
+    sim_disk_kill_process(sim);
+    cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
+    while (durable == 0) {
+        turn(300);
+    }
+
+    sim_disk_set_dead(sim, true);
+    fixture_stop(&fx);
+    sim_disk_crash(sim);
+
+    cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
+    cr_assert_geq(kv_applied_index(fx.kv), durable, "call %d", (int)calls);
+    fixture_stop(&fx);
+    close_disk();
+    return has_started;
+}
+
+Test(power, a_wal_that_a_killed_start_has_made_survives_a_cut, .timeout = 120)
+{
+    log_redirect(drop_line, NULL);
+    for (uint64_t calls = 0; !kill_start_then_cut_power(calls + 1, calls); calls++) {
+        cr_assert_lt(calls, 1000);
     }
 }

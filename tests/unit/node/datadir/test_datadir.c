@@ -251,6 +251,29 @@ Test(datadir, power_may_go_at_any_call_of_the_first_start)
     }
 }
 
+Test(datadir, directories_that_a_killed_start_has_made_survive_a_power_failure)
+{
+    for (uint64_t n = 0; n < 160; n++) {
+        uint64_t store_id;
+        char path[32];
+
+        snprintf(path, sizeof(path), "/%" PRIu64 "/data", n);
+        sim_disk_die_after(sim, n % 20);
+        open_as(path, 0xc, 0x1);
+        datadir_close(&dir);
+        sim_disk_kill_process(sim);
+        cr_assert_eq(open_as(path, 0xc, 0x1), 0, "%s", err.text);
+        store_id = dir.identity.store_id;
+        datadir_close(&dir);
+
+        sim_disk_crash(sim);
+
+        cr_assert_eq(open_as(path, 0xc, 0x1), 0, "%s", err.text);
+        cr_assert_eq(dir.identity.store_id, store_id, "round %" PRIu64, n);
+        datadir_close(&dir);
+    }
+}
+
 Test(datadir, an_old_copy_serves_no_start_any_more)
 {
     first_start();

@@ -274,3 +274,25 @@ Test(datadir_state, power_may_go_at_any_call_of_a_switch)
         cr_assert_not(exists("state-2.db-unfinished"));
     }
 }
+
+/* The member goes on to drop the log entries that the new database contains. */
+Test(datadir_state, a_switch_that_a_start_finds_unsynced_survives_a_power_failure)
+{
+    for (uint64_t n = 0; n < 64; n++) {
+        unsigned number = datadir_next_state(&dir);
+        char *path = datadir_state_path(&dir, number);
+
+        touch(path);
+        free(path);
+        sim_disk_die_after(sim, n % 8);
+        datadir_switch(&dir, number, 77, 3, &err);
+        sim_disk_kill_process(sim);
+        cr_assert_eq(open_dir(true), 0, "%s", err.text);
+        number = dir.current.number;
+
+        sim_disk_crash(sim);
+
+        cr_assert_eq(open_dir(true), 0, "%s", err.text);
+        cr_assert_eq(dir.current.number, number, "round %" PRIu64, n);
+    }
+}

@@ -210,6 +210,48 @@ Test(inspection, a_database_that_is_put_back_wins)
     cr_expect(shell("test -e state-1.db && test ! -e state-2.db"));
 }
 
+static struct disk_file *wal;
+static bool is_wal_synced;
+static int n_switches;
+
+static int open_noting_wal(struct disk *disk, const char *path, int flags,
+                           struct disk_file **out)
+{
+    int rc = disk_posix()->ops->open(disk, path, flags, out);
+
+    wal = rc == 0 && strstr(path, "/state-1.db-wal") != NULL ? *out : NULL;
+    return rc;
+}
+
+static int sync_noting_wal(struct disk_file *file)
+{
+    is_wal_synced |= file == wal;
+    return disk_posix()->ops->sync(file);
+}
+
+static int rename_after_wal_sync(struct disk *disk, const char *from, const char *to)
+{
+    if (strstr(to, "/CURRENT") != NULL) {
+        cr_expect(is_wal_synced);
+        n_switches++;
+    }
+    return disk_posix()->ops->rename(disk, from, to);
+}
+
+/* The operator's copy may be only in the page cache. */
+Test(inspection, the_wal_of_a_database_that_is_put_back_is_synced_before_the_switch)
+{
+    put_database_back();
+    cr_assert(shell("touch state-1.db-wal"));
+    members[1].disk.ops.open = open_noting_wal;
+    members[1].disk.ops.sync = sync_noting_wal;
+    members[1].disk.ops.rename = rename_after_wal_sync;
+
+    start_member(1);
+
+    cr_expect_eq(n_switches, 1);
+}
+
 /* The second cluster has the same IDs, so only its timelines tell the two apart. */
 Test(inspection, only_data_that_the_cluster_has_is_deleted)
 {
