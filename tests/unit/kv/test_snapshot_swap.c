@@ -459,6 +459,25 @@ Test(replace, watch_whose_history_was_compacted_is_told)
     cr_expect(behind.compacted);
 }
 
+/* The compaction has removed the deleted key, so the index shows no change. */
+Test(replace, a_watch_ends_if_a_snapshot_has_compacted_its_only_event)
+{
+    struct spy spy;
+
+    write_put(1);
+    spy_open(&spy, 1, 2, 0, 0);
+    fork_leader();
+    write_delete(1, 2);
+    write_put(2);
+    compact_fully(&s.fx, kv_revision(s.fx.kv));
+
+    join();
+
+    cr_assert_eq(spy.woken, 1);
+    spy_drain(&spy);
+    cr_expect(spy.compacted);
+}
+
 Test(replace, watch_that_was_told_all_before_the_compaction_goes_on)
 {
     struct spy spy;

@@ -666,6 +666,19 @@ Test(auth_may, permission_to_write_a_leases_keys_does_not_allow_reading_them)
     cr_expect_eq(kv_auth_may_lease(fx.kv, "ann", KV_AUTH_READ, 1), API_PERMISSION_DENIED);
 }
 
+Test(auth_may, permission_to_read_a_leases_keys_does_not_allow_revoking_it)
+{
+    make_leases();
+    put_many(0, 40);
+    act_as(&fx, "root");
+    cr_assert_eq(run_put_lease(&fx, "r/2", 1), API_OK);
+    act_as(&fx, "ann");
+
+    cr_assert_eq(kv_auth_may_lease(fx.kv, "ann", KV_AUTH_READ, 1), API_OK);
+
+    cr_expect_eq(run_revoke(&fx, 1), API_PERMISSION_DENIED);
+}
+
 Test(auth_may, a_grant_that_is_gone_is_seen)
 {
     make_leases();

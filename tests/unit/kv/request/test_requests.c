@@ -159,6 +159,26 @@ Test(requests, each_user_has_their_own_result_for_an_id)
     }
 }
 
+/* The retry has another user, so it would not find the result of its first attempt. */
+Test(requests, enabling_or_disabling_authentication_expires_all_ids)
+{
+    const char *anonymous = new_id();
+    const char *of_root;
+
+    cr_assert_eq(put_once(anonymous, "k", "v"), API_OK);
+    auth_on(&fx);
+    auth_on(&other);
+    cr_expect_eq(put_once(anonymous, "k", "v"), API_REQUEST_ID_EXPIRED);
+    of_root = new_id();
+    cr_assert_eq(put_once(of_root, "k", "v"), API_OK);
+
+    cr_assert_eq(run_disable(&fx), API_OK);
+    cr_assert_eq(run_disable(&other), API_OK);
+
+    cr_expect_eq(put_once(of_root, "k", "v"), API_REQUEST_ID_EXPIRED);
+    cr_expect_eq(kv_revision(fx.kv), 3);
+}
+
 Test(requests, a_member_may_try_another_lease_id_of_its_own_choice)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;

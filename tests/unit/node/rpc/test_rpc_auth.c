@@ -581,6 +581,38 @@ static bool stream_outlives_token(uint64_t ttl_s)
     return created;
 }
 
+Test(rpc_auth, a_watch_ends_when_a_part_of_its_range_is_revoked)
+{
+    Etcdserverpb__AuthRoleGrantPermissionRequest grant =
+        ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
+    Authpb__Permission permission = AUTHPB__PERMISSION__INIT;
+    Etcdserverpb__PutRequest secret = ETCDSERVERPB__PUT_REQUEST__INIT;
+
+    enable();
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    cr_assert_eq(add_role("readers"), GRPC_OK);
+    cr_assert_eq(grant_role("alice", "readers"), GRPC_OK);
+    grant.name = (char *)"readers";
+    grant.perm = &permission;
+    permission.key = (ProtobufCBinaryData){.len = 1, .data = (uint8_t *)"k"};
+    cr_assert_eq(call("Auth/RoleGrantPermission", &grant, NULL), GRPC_OK);
+    permission.range_end = (ProtobufCBinaryData){.len = 1, .data = (uint8_t *)""};
+    cr_assert_eq(call("Auth/RoleGrantPermission", &grant, NULL), GRPC_OK);
+    cr_assert_eq(sign_in("alice", "wonder"), GRPC_OK);
+    open_watch_stream();
+    create("k", "", 0);
+
+    cr_assert_eq(sign_in("root", "toor"), GRPC_OK);
+    permission.permtype = AUTHPB__PERMISSION__TYPE__WRITE; /* only "k" stays readable */
+    cr_assert_eq(call("Auth/RoleGrantPermission", &grant, NULL), GRPC_OK);
+    secret.key = (ProtobufCBinaryData){.len = 1, .data = (uint8_t *)"s"};
+    cr_assert_eq(call("KV/Put", &secret, NULL), GRPC_OK);
+
+    cr_expect_not_null(strstr(next_heard()->cancel_reason, "permission denied"));
+    sim_rpc_close(&watching);
+    forget_heard();
+}
+
 Test(rpc_auth, a_stream_outlives_its_simple_token)
 {
     cr_expect(stream_outlives_token(TTL));

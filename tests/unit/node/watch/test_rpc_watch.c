@@ -399,6 +399,33 @@ Test(rpc_watch, a_starved_stream_loses_nothing)
     expect_silence(50);
 }
 
+/* A client resumes after the revision of a notification, and would miss the events. */
+Test(rpc_watch, no_notification_overtakes_the_events_of_a_slow_client)
+{
+    Etcdserverpb__WatchCreateRequest req = create_of("a", NULL);
+    int64_t delivered = 1;
+
+    members[1].config.progress_ms = 200;
+    watch_at(1, false);
+    req.progress_notify = true;
+    create_with(&req);
+    sim_rpc_pause(&watching, true);
+    for (int i = 0; i < 40; i++) {
+        cr_assert_eq(put_long("a", 64000), GRPC_OK);
+    }
+    send_progress();
+    run_ms(500);
+
+    sim_rpc_pause(&watching, false);
+
+    while (delivered < 41) {
+        const Etcdserverpb__WatchResponse *res = next_heard();
+
+        delivered += (int64_t)res->n_events;
+        cr_assert_eq(res->header->revision, delivered);
+    }
+}
+
 Test(rpc_watch, a_client_that_takes_no_answers_is_not_heard)
 {
     Etcdserverpb__WatchCreateRequest req = create_of("a", NULL);
