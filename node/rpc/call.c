@@ -469,9 +469,13 @@ void call_fail_for(struct call *call, ProtobufCMessage *message, enum api_status
     call->request = NULL;
 }
 
+/* The handler's on_close runs before the text is sent, and may free it. */
 void call_fail_text(struct call *call, enum grpc_code code, const char *text)
 {
-    call_end(call, code, text, false);
+    char *copy = mem_strdup(text);
+
+    call_end(call, code, copy, false);
+    free(copy);
 }
 
 void call_deny(struct call *call, const char *text)
