@@ -106,6 +106,9 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
     if (name.len > LIMIT_CLIENT_SEND / 2) {
         return kvd_fail(err, KVD_TOO_BIG, "the name is too long (%zu bytes)", name.len);
     }
+    if (options->lost != NULL && kvd_start_callbacks(client->warnings, err) != 0) {
+        return KVD_SYSTEM;
+    }
     arena_init(&claim->arena, LIMIT_CLIENT_SEND);
     claim->name = kvd_copy(&claim->arena, name);
     if (claim->lease == NULL) {
@@ -140,7 +143,8 @@ int claim_settle(struct claim *claim, int64_t timeout_ms, struct kvd_error *err)
     int64_t until_ms =
         timeout_ms < 0 ? INT64_MAX : clock_after(timeout_ms > 0 ? timeout_ms : usual_ms);
 
-    while (!withdrawals_settle(client->root->withdrawals, entry_of(claim))) {
+    while (!withdrawals_settle(client->root->withdrawals, entry_of(claim), until_ms,
+                               &claim->lost)) {
         if (atomic_load(&claim->lost)) {
             return explain_loss(claim, err);
         }

@@ -14,6 +14,7 @@ struct dispatch {
     pthread_t thread;
     bool started;
     bool stopping;
+    bool detached; /* the thread frees the dispatch */
 };
 
 struct dispatch *dispatch_new(void)
@@ -48,6 +49,13 @@ static void run_first(struct dispatch *dispatch)
     pthread_cond_broadcast(&dispatch->changed);
 }
 
+static void destroy(struct dispatch *dispatch)
+{
+    pthread_cond_destroy(&dispatch->changed);
+    pthread_mutex_destroy(&dispatch->lock);
+    free(dispatch);
+}
+
 static void *dispatch_thread(void *arg)
 {
     struct dispatch *dispatch = arg;
@@ -61,37 +69,33 @@ static void *dispatch_thread(void *arg)
         }
     }
     pthread_mutex_unlock(&dispatch->lock);
+    if (dispatch->detached) {
+        destroy(dispatch);
+    }
     return NULL;
 }
 
-/* A program that cannot have one more thread would never be told: that is as running out
- * of memory. */
-static void start_thread(struct dispatch *dispatch)
+int dispatch_start(struct dispatch *dispatch)
 {
-    CHECK(thread_start(&dispatch->thread, dispatch_thread, dispatch) == 0);
-    dispatch->started = true;
-}
-
-bool dispatch_is_here(struct dispatch *dispatch)
-{
-    bool here;
+    int rc = 0;
 
     pthread_mutex_lock(&dispatch->lock);
-    here = dispatch->started && pthread_equal(pthread_self(), dispatch->thread);
+    if (!dispatch->started) {
+        rc = thread_start(&dispatch->thread, dispatch_thread, dispatch);
+        dispatch->started = rc == 0;
+    }
     pthread_mutex_unlock(&dispatch->lock);
-    return here;
+    return rc;
 }
 
 void dispatch_submit(struct dispatch *dispatch, struct dispatch_job *job)
 {
     pthread_mutex_lock(&dispatch->lock);
+    CHECK(dispatch->started);
     if (!job->waiting && !atomic_load(&job->removed)) {
         job->waiting = true;
         list_add_tail(&dispatch->jobs, &job->link);
         pthread_cond_broadcast(&dispatch->changed);
-        if (!dispatch->started) {
-            start_thread(dispatch);
-        }
     }
     pthread_mutex_unlock(&dispatch->lock);
 }
@@ -122,10 +126,13 @@ void dispatch_free(struct dispatch *dispatch)
     dispatch->stopping = true;
     pthread_cond_broadcast(&dispatch->changed);
     pthread_mutex_unlock(&dispatch->lock);
+    if (dispatch->started && pthread_equal(pthread_self(), dispatch->thread)) {
+        dispatch->detached = true;
+        pthread_detach(dispatch->thread);
+        return;
+    }
     if (dispatch->started) {
         pthread_join(dispatch->thread, NULL);
     }
-    pthread_cond_destroy(&dispatch->changed);
-    pthread_mutex_destroy(&dispatch->lock);
-    free(dispatch);
+    destroy(dispatch);
 }

@@ -22,12 +22,14 @@ struct dispatch_job {
     atomic_bool removed;
 };
 
-/* The thread starts with the first job. */
 struct dispatch *dispatch_new(void);
-void dispatch_free(struct dispatch *dispatch); /* no job may be there */
 
-/* Is this the thread? */
-bool dispatch_is_here(struct dispatch *dispatch);
+/* Starts the thread unless it runs, which must precede the first job. Returns 0 or an
+ * errno value. From any thread. */
+int dispatch_start(struct dispatch *dispatch);
+
+/* No job may be left. A job's free function may call it. */
+void dispatch_free(struct dispatch *dispatch);
 
 /* run and free set, the rest zeroed. From any thread. */
 void dispatch_submit(struct dispatch *dispatch, struct dispatch_job *job);

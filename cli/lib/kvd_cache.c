@@ -438,7 +438,10 @@ static int open_cache(struct kvd_client *client, struct kvd_keys keys,
     cache->keys = keys;
     cache->keys.key = kvd_copy(&cache->arena, keys.key);
     cache->keys.end = kvd_copy(&cache->arena, keys.end);
-    rc = establish(cache, NULL, &cache->table, &cache->revision, &cache->watch, err);
+    rc = kvd_start_callbacks(cache->dispatch, err);
+    if (rc == 0) {
+        rc = establish(cache, NULL, &cache->table, &cache->revision, &cache->watch, err);
+    }
     if (rc != 0) {
         free_cache(cache);
         return rc;

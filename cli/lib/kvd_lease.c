@@ -259,7 +259,10 @@ int kvd_lease_open(struct kvd_client *client, const struct kvd_lease_options *op
         return rc;
     }
     options = options != NULL ? options : &defaults;
-    rc = grant(client, options, true, &id, &ttl_s, &sent_ms, err);
+    rc = options->lost != NULL ? kvd_start_callbacks(client->warnings, err) : 0;
+    if (rc == 0) {
+        rc = grant(client, options, true, &id, &ttl_s, &sent_ms, err);
+    }
     if (rc == 0) {
         *out = keep(client, options, id, ttl_s, sent_ms);
     }
@@ -277,7 +280,10 @@ int kvd_lease_adopt(struct kvd_client *client, const struct kvd_lease_options *o
         return rc;
     }
     options = options != NULL ? options : &defaults;
-    rc = renew(client, options->id, options->timeout_ms, &ttl_s, &sent_ms, err);
+    rc = options->lost != NULL ? kvd_start_callbacks(client->warnings, err) : 0;
+    if (rc == 0) {
+        rc = renew(client, options->id, options->timeout_ms, &ttl_s, &sent_ms, err);
+    }
     if (rc == 0) {
         *out = keep(client, options, options->id, ttl_s, sent_ms);
     }

@@ -240,6 +240,10 @@ int kvd_observe(struct kvd_client *client, struct kvd_bytes name, kvd_leader_cb 
     if (rc != 0) {
         return rc;
     }
+    if (kvd_start_callbacks(client->news, err) != 0) {
+        kvd_leave(client);
+        return KVD_SYSTEM;
+    }
     observer = mem_zero(sizeof(*observer));
     observer->cb = cb;
     observer->settled.run = on_settled;

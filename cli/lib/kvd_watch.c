@@ -141,6 +141,9 @@ static int open_watch(struct kvd_client *client, struct kvd_keys keys,
     struct kvd_watch *watch;
     struct err why = {0};
 
+    if (options->cb != NULL && kvd_start_callbacks(client->news, err) != 0) {
+        return KVD_SYSTEM;
+    }
     request.start_revision = options->start_revision;
     request.prev_kv = options->prev_kv;
     request.progress_notify = options->progress;

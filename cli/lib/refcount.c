@@ -2,9 +2,9 @@
 #include "cli/lib/refcount.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
-#include "base/thread.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/withdrawal.h"
 
@@ -67,26 +67,6 @@ static void free_root(struct kvd_root *root)
     free(root);
 }
 
-static void *free_root_elsewhere(void *root)
-{
-    free_root(root);
-    return NULL;
-}
-
-/* A library thread cannot join itself, so it leaves the teardown to a new thread. */
-static void end_root(struct kvd_root *root)
-{
-    pthread_t thread;
-
-    if (!dispatch_is_here(root->news) && !dispatch_is_here(root->warnings) &&
-        !dispatch_is_here(root->upkeep)) {
-        free_root(root);
-        return;
-    }
-    CHECK(thread_start(&thread, free_root_elsewhere, root) == 0);
-    pthread_detach(thread);
-}
-
 /* Frees the client if it is unreferenced, then its parent, and so on. Called with the
  * mutex held, and unlocks it. */
 static void free_if_unused(struct kvd_client *client)
@@ -105,7 +85,7 @@ static void free_if_unused(struct kvd_client *client)
         client = outer;
         if (client == NULL) {
             pthread_mutex_unlock(&root->lock);
-            end_root(root);
+            free_root(root);
             return;
         }
     }
@@ -238,6 +218,15 @@ void kvd_leave(struct kvd_client *client)
         at->n_calls--;
     }
     free_if_unused(client);
+}
+
+int kvd_start_callbacks(struct dispatch *dispatch, struct kvd_error *err)
+{
+    int rc = dispatch_start(dispatch);
+
+    return rc == 0 ? 0
+                   : kvd_fail(err, KVD_SYSTEM, "cannot start a thread for callbacks: %s",
+                              strerror(rc));
 }
 
 bool kvd_callbacks_over(const struct kvd_client *client)

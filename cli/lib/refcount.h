@@ -81,6 +81,10 @@ struct kvd_client *kvd_client_new(struct kvd_root *root);
 int kvd_enter(struct kvd_client *client, struct kvd_error *err);
 void kvd_leave(struct kvd_client *client);
 
+/* Call before opening something that has callbacks, so that none can lack its thread.
+ * Fails with KVD_SYSTEM. */
+int kvd_start_callbacks(struct dispatch *dispatch, struct kvd_error *err);
+
 /* Bracket each callback. If kvd_callback_begin returns false, do not call back. */
 bool kvd_callback_begin(struct kvd_client *client);
 void kvd_callback_end(struct kvd_client *client);

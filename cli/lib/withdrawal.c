@@ -3,7 +3,10 @@
  *
  * A member that was paused or cut off can create the entry long after its removal. So
  * after an unanswered request, the thread watches the keys of the lease in that queue,
- * and repeats the removal until the lease ends or a new wait takes the entry over. */
+ * and repeats the removal until the lease ends or a new wait takes the entry over.
+ *
+ * If no thread can be created, the caller makes the first call, and a timer keeps trying
+ * to start the thread. Until then, a new wait for the entry repeats a failed call. */
 #include "cli/lib/withdrawal.h"
 
 #include <inttypes.h>
@@ -13,9 +16,9 @@
 #include <time.h>
 
 #include "api/status.h"
-#include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/thread.h"
 #include "cli/lib/socket.h"
 
@@ -29,6 +32,7 @@ struct withdrawals {
     pthread_mutex_t mutex; /* guards the list and the flags of its items */
     pthread_cond_t changed;
     struct list items;
+    struct io_task starter; /* the timer for items without a thread */
     atomic_bool closing;
 };
 
@@ -39,11 +43,12 @@ struct withdrawal {
     struct kvd_bytes key; /* NAME/LEASE, which begins each key of the lease */
     pthread_t thread;
     int64_t revision; /* of the last removal */
-    bool awaited;     /* its caller has not returned */
-    bool tried;       /* a call has ended */
-    bool removing;    /* a call is in progress or due */
-    bool taken_over;  /* by a new wait */
-    bool ended;       /* the thread can be joined */
+    bool has_thread;
+    bool awaited;    /* a caller is using it */
+    bool tried;      /* a call has ended */
+    bool removing;   /* a call is in progress or due */
+    bool taken_over; /* by a new wait */
+    bool ended;      /* nothing is left to do, and a thread can be joined */
 };
 
 /* Requires the mutex. Returns false once until_ms has come. */
@@ -122,33 +127,33 @@ static int send_removal(struct withdrawal *one, struct client_request *request,
     return rc;
 }
 
-/* Requires the mutex, and releases it meanwhile. Returns whether the removal was
- * committed. One that needed a failover shows that the wait's member may be hung. */
-static bool remove_entry(struct withdrawal *one)
+/* Makes one call. Requires the mutex, and releases it meanwhile. A removal that needed a
+ * failover shows that the wait's member may be hung. */
+static void try_removal(struct withdrawal *one, int64_t until_ms,
+                        const atomic_bool *canceled)
 {
     struct withdrawals *all = one->all;
-    bool final;
+    struct client_request request = {
+        .timeout_ms = until_ms == INT64_MAX ? -1 : i64_max(until_ms - clock_ms(), 1),
+        .canceled = canceled};
+    struct arena arena = {.max = LIMIT_CALL_ARENA};
     int rc;
 
     one->removing = true;
-    do {
-        struct client_request request = {.timeout_ms = -1, .canceled = &all->closing};
-        struct arena arena = {.max = LIMIT_CALL_ARENA};
-
-        pthread_mutex_unlock(&all->mutex);
-        rc = send_removal(one, &request, &arena);
-        arena_close(&arena);
-        pthread_mutex_lock(&all->mutex);
-        final = rc != ERR_NETWORK && rc != ERR_TIMEOUT && rc != ERR_UNKNOWN &&
-                (rc != ERR_REFUSED || request.grpc_code != GRPC_UNAVAILABLE);
-        one->options.in_doubt |= one->options.entry.hold != NULL && request.interrupted;
-        if (!one->tried) {
-            one->tried = true;
-            pthread_cond_broadcast(&all->changed);
-        }
-    } while (!final && pause_for(all, RETRY_MS));
-    one->removing = false;
-    return rc == 0;
+    pthread_mutex_unlock(&all->mutex);
+    rc = send_removal(one, &request, &arena);
+    arena_close(&arena);
+    pthread_mutex_lock(&all->mutex);
+    one->options.in_doubt |= one->options.entry.hold != NULL && request.interrupted;
+    one->removing = rc == ERR_NETWORK || rc == ERR_TIMEOUT || rc == ERR_UNKNOWN ||
+                    rc == ERR_CANCELED ||
+                    (rc == ERR_REFUSED && request.grpc_code == GRPC_UNAVAILABLE);
+    one->ended =
+        !one->removing && (rc != 0 || !one->options.in_doubt || one->options.revokes);
+    if (!one->tried) {
+        one->tried = true;
+        pthread_cond_broadcast(&all->changed);
+    }
 }
 
 static bool lease_has_ended(struct withdrawal *one)
@@ -184,16 +189,49 @@ static struct watch *watch_keys(struct withdrawal *one)
     return watch;
 }
 
+static bool names_hold(ProtobufCBinaryData value, const char *hold)
+{
+    Kvd__V1__LockRecord *record =
+        kvd__v1__lock_record__unpack(NULL, value.len, value.data);
+    bool found = false;
+
+    if (record == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < record->n_holds; i++) {
+        found |= strcmp(record->holds[i], hold) == 0;
+    }
+    kvd__v1__lock_record__free_unpacked(record, NULL);
+    return found;
+}
+
+/* Other waits of the lease write the same keys. The event of a deletion has no lease. */
+static bool shows_entry(const struct withdrawal *one,
+                        const Etcdserverpb__WatchResponse *res)
+{
+    const struct queue_entry *entry = &one->options.entry;
+    bool found = false;
+
+    for (size_t i = 0; !found && i < res->n_events; i++) {
+        const Mvccpb__KeyValue *kv = res->events[i]->kv;
+
+        found = kv != NULL && kv->lease == entry->lease &&
+                (entry->hold != NULL ? names_hold(kv->value, entry->hold)
+                                     : kv->key.len == one->key.len);
+    }
+    return found;
+}
+
 /* Also true if the watch has ended, as after a compaction or without a read permission.
  */
-static bool may_be_back(struct watch *watch)
+static bool may_be_back(const struct withdrawal *one, struct watch *watch)
 {
     struct watch_news *news;
     bool found = false;
 
     while (!found && watch_take(watch, 0, &news, NULL) == 0) {
-        found = news->kind == WATCH_EVENTS || news->kind == WATCH_COMPACTED ||
-                news->kind == WATCH_ENDED;
+        found = (news->kind == WATCH_EVENTS && shows_entry(one, news->response)) ||
+                news->kind == WATCH_COMPACTED || news->kind == WATCH_ENDED;
         watch_news_free(news);
     }
     return found;
@@ -210,7 +248,7 @@ static bool await_return(struct withdrawal *one, int64_t *check_ms)
     while (!found && !ended && pause_for(all, POLL_MS) && !one->taken_over) {
         pthread_mutex_unlock(&all->mutex);
         watch = watch != NULL ? watch : watch_keys(one);
-        found = may_be_back(watch);
+        found = may_be_back(one, watch);
         if (clock_ms() >= *check_ms) {
             ended = lease_has_ended(one);
             *check_ms = clock_after(LEASE_CHECK_MS);
@@ -228,15 +266,56 @@ static bool await_return(struct withdrawal *one, int64_t *check_ms)
 static void *withdraw(void *arg)
 {
     struct withdrawal *one = arg;
+    struct withdrawals *all = one->all;
     int64_t check_ms = 0;
 
-    pthread_mutex_lock(&one->all->mutex);
-    while (remove_entry(one) && one->options.in_doubt && !one->options.revokes &&
-           await_return(one, &check_ms)) {
+    pthread_mutex_lock(&all->mutex);
+    while (!one->ended && (one->removing || await_return(one, &check_ms))) {
+        try_removal(one, INT64_MAX, &all->closing);
+        if (one->removing && !pause_for(all, RETRY_MS)) {
+            break;
+        }
     }
     one->ended = true;
-    pthread_mutex_unlock(&one->all->mutex);
+    pthread_mutex_unlock(&all->mutex);
     return NULL;
+}
+
+/* ---- late starts, on the I/O thread ---- */
+
+static void set_starter(void *arg)
+{
+    struct withdrawals *all = arg;
+
+    io_set_timer(client_io(all->client), &all->starter, clock_after(RETRY_MS));
+}
+
+static void clear_starter(void *arg)
+{
+    struct withdrawals *all = arg;
+
+    io_clear_timer(&all->starter);
+}
+
+static void start_missing_threads(struct io_task *task)
+{
+    struct withdrawals *all = container_of(task, struct withdrawals, starter);
+    bool missing = false;
+
+    pthread_mutex_lock(&all->mutex);
+    LIST_FOREACH (at, &all->items) {
+        struct withdrawal *one = container_of(at, struct withdrawal, link);
+
+        if (!one->has_thread && !one->ended) {
+            one->has_thread =
+                !one->awaited && thread_start(&one->thread, withdraw, one) == 0;
+            missing |= !one->has_thread;
+        }
+    }
+    pthread_mutex_unlock(&all->mutex);
+    if (missing) {
+        set_starter(all);
+    }
 }
 
 /* ---- the callers ---- */
@@ -266,7 +345,9 @@ static struct withdrawal *withdrawal_new(struct withdrawals *all,
 
 static void withdrawal_free(struct withdrawal *one)
 {
-    pthread_join(one->thread, NULL);
+    if (one->has_thread) {
+        pthread_join(one->thread, NULL);
+    }
     list_del(&one->link);
     free((void *)one->key.ptr);
     free((void *)one->options.entry.hold);
@@ -279,6 +360,7 @@ struct withdrawals *withdrawals_new(struct client *client)
     pthread_condattr_t attributes;
 
     all->client = client;
+    all->starter.run = start_missing_threads;
     list_init(&all->items);
     pthread_mutex_init(&all->mutex, NULL);
     pthread_condattr_init(&attributes);
@@ -292,14 +374,18 @@ void withdrawals_add(struct withdrawals *all, const struct withdrawal_options *o
 {
     struct withdrawal *one = withdrawal_new(all, options);
     int64_t until_ms = clock_after(options->wait_ms);
+    bool needs_thread;
 
     pthread_mutex_lock(&all->mutex);
     list_add_tail(&all->items, &one->link);
-    /* As for callbacks, the lack of a thread counts as a lack of memory. */
-    CHECK(thread_start(&one->thread, withdraw, one) == 0);
+    one->has_thread = thread_start(&one->thread, withdraw, one) == 0;
+    if (!one->has_thread) {
+        try_removal(one, until_ms, &all->closing);
+    }
     while (!one->tried && await_change(all, until_ms)) {
     }
     one->awaited = false;
+    needs_thread = !one->has_thread && !one->ended;
     LIST_FOREACH_SAFE (at, &all->items) {
         struct withdrawal *other = container_of(at, struct withdrawal, link);
 
@@ -308,6 +394,9 @@ void withdrawals_add(struct withdrawals *all, const struct withdrawal_options *o
         }
     }
     pthread_mutex_unlock(&all->mutex);
+    if (needs_thread) {
+        io_run(client_io(all->client), set_starter, all);
+    }
 }
 
 /* A candidate has the same key as an exclusive hold of its lease. */
@@ -318,11 +407,22 @@ static bool overlap(struct queue_entry a, struct queue_entry b)
            (a.hold == NULL || b.hold == NULL || strcmp(a.hold, b.hold) == 0);
 }
 
-bool withdrawals_settle(struct withdrawals *all, struct queue_entry entry)
+bool withdrawals_settle(struct withdrawals *all, struct queue_entry entry,
+                        int64_t until_ms, const atomic_bool *canceled)
 {
     bool settled = true;
 
     pthread_mutex_lock(&all->mutex);
+    LIST_FOREACH (at, &all->items) {
+        struct withdrawal *one = container_of(at, struct withdrawal, link);
+
+        if (one->removing && !one->has_thread && !one->awaited &&
+            overlap(one->options.entry, entry)) {
+            one->awaited = true;
+            try_removal(one, until_ms, canceled);
+            one->awaited = false;
+        }
+    }
     LIST_FOREACH (at, &all->items) {
         struct withdrawal *one = container_of(at, struct withdrawal, link);
 
@@ -339,6 +439,7 @@ bool withdrawals_settle(struct withdrawals *all, struct queue_entry entry)
 
 void withdrawals_free(struct withdrawals *all)
 {
+    io_run(client_io(all->client), clear_starter, all);
     pthread_mutex_lock(&all->mutex);
     atomic_store(&all->closing, true);
     pthread_cond_broadcast(&all->changed);

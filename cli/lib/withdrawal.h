@@ -28,8 +28,9 @@ struct withdrawals *withdrawals_new(struct client *client);
 void withdrawals_add(struct withdrawals *all, const struct withdrawal_options *options);
 
 /* Call before a wait creates the entry. Returns false while an earlier withdrawal could
- * still remove it. */
-bool withdrawals_settle(struct withdrawals *all, struct queue_entry entry);
+ * still remove it. If that has no thread, makes its call within the given limits. */
+bool withdrawals_settle(struct withdrawals *all, struct queue_entry entry,
+                        int64_t until_ms, const atomic_bool *canceled);
 
 /* Abandons those that have not succeeded. */
 void withdrawals_free(struct withdrawals *all);

@@ -53,9 +53,17 @@ static void wait_for(atomic_int *number, int wanted)
     cr_assert_geq(atomic_load(number), wanted);
 }
 
-Test(dispatch, a_job_submitted_while_it_runs_runs_once_more)
+static struct dispatch *started_dispatch(void)
 {
     struct dispatch *dispatch = dispatch_new();
+
+    cr_assert_eq(dispatch_start(dispatch), 0);
+    return dispatch;
+}
+
+Test(dispatch, a_job_submitted_while_it_runs_runs_once_more)
+{
+    struct dispatch *dispatch = started_dispatch();
     struct counted counted;
 
     counted_init(&counted, dispatch);
@@ -75,7 +83,7 @@ Test(dispatch, a_job_submitted_while_it_runs_runs_once_more)
 
 Test(dispatch, a_removal_waits_for_a_run_and_is_final)
 {
-    struct dispatch *dispatch = dispatch_new();
+    struct dispatch *dispatch = started_dispatch();
     struct counted counted;
 
     counted_init(&counted, dispatch);
@@ -95,7 +103,7 @@ Test(dispatch, a_removal_waits_for_a_run_and_is_final)
 
 Test(dispatch, a_job_that_removes_itself_is_freed_after_its_run)
 {
-    struct dispatch *dispatch = dispatch_new();
+    struct dispatch *dispatch = started_dispatch();
     struct counted counted;
 
     counted_init(&counted, dispatch);
