@@ -61,7 +61,9 @@ static void warn_of_short_log(const struct inspection *found, const char *dir)
     if (found->missing_mark != 0) {
         log_warn("log-ends-early",
                  "the Raft log ends before the last committed entry, as in a copy of a "
-                 "running member; later writes are lost unless another member has them",
+                 "running member; later writes are lost unless another member has them; "
+                 "if none has, stop the programs that use locks until you have run kvctl "
+                 "revision advance",
                  LOG_TEXT("data_dir", dir), LOG_UINT("last_index", found->log.last),
                  LOG_UINT("committed_index", found->missing_mark));
     }

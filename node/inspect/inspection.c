@@ -152,7 +152,8 @@ static void compare_mark(struct inspection *found, struct disk *disk, const char
                 "entry %" PRIu64 " of the Raft log was committed, but is damaged or half "
                 "copied; if the other members have a quorum, start this member with "
                 "--rejoin; to open a copy or the only member without the writes from "
-                "that entry on, delete %s/COMMITTED",
+                "that entry on, stop the programs that use locks until you have run "
+                "kvctl revision advance on it, and delete %s/COMMITTED",
                 found->log.last + 1, dir);
     }
 }

@@ -3,6 +3,7 @@
 
 import glob
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -34,7 +35,7 @@ def last_segment(member: Member) -> str:
 
 
 class LastWrite(unittest.TestCase):
-    def write_and_kill(self, size: int = 1) -> Member:
+    def write_and_kill(self, size: int = 1, then_lock: bool = False) -> Member:
         """Leaves a member whose database lacks the last write, as a kill right after it does."""
         self.cluster = self.enterContext(ManagedCluster(self.id().split(".")[-1], size))
         self.cluster.start_and_wait()
@@ -46,12 +47,18 @@ class LastWrite(unittest.TestCase):
         self.cluster.start(member)
         self.cluster.wait_ready()
         member.client.put(b"last", VALUE)
+        self.lost_token = self.lock(member) if then_lock else 0
         member.kill()
         for path in glob.glob(member.data_dir + "/state-*"):
             os.remove(path)
         for path in glob.glob(self.before + "/state-*"):
             shutil.copy(path, member.data_dir)
         return member
+
+    @staticmethod
+    def lock(member: Member) -> int:
+        """Returns the fencing token."""
+        return int(member.kvctl("lock", "/job", "--detach", "--ttl", "10m").stdout.split(":")[1])
 
     @staticmethod
     def damage(member: Member) -> None:
@@ -81,6 +88,24 @@ class LastWrite(unittest.TestCase):
         self.assertEqual(member.client.get(b"first").value, b"1")
         self.assertIsNone(member.client.get(b"last"))
 
+    def test_the_printed_remedy_issues_no_fencing_token_twice(self) -> None:
+        member = self.write_and_kill(then_lock=True)
+        self.damage(member)
+        self.cluster.start(member)
+        self.assertEqual(member.wait_exit(), 1)
+        remedy = re.search(r"stop the programs that use locks until you have run kvctl ([a-z ]+) "
+                           r"on it, and delete (\S+/COMMITTED)", member.log_text())
+        assert remedy, member.log_text()
+
+        os.remove(remedy[2])
+        self.cluster.start(member)
+        self.cluster.wait_ready()
+        self.assertLess(member.client.status().header.revision, self.lost_token)
+        member.kvctl(*remedy[1].split(), "--yes")
+        self.assertGreater(self.lock(member), self.lost_token)
+        stale = member.kvctl("put", "stale", "1", "--fence", f"/job:{self.lost_token}", check=False)
+        self.assertIn("not held", stale.stderr)
+
     def test_a_long_path_to_the_mark_is_not_cut_off(self) -> None:
         member = self.write_and_kill()
         self.damage(member)
@@ -106,7 +131,7 @@ class LastWrite(unittest.TestCase):
         self.assertNotIn("log-ends-early", member.log_text())
         self.cluster.start(member)
         self.cluster.wait_ready()
-        self.assertIn("log-ends-early", member.log_text())
+        self.assertRegex(member.log_text(), "log-ends-early.*kvctl revision advance")
         self.assertEqual(member.client.get(b"first").value, b"1")
 
     def test_a_bad_record_beyond_the_mark_is_an_incomplete_write(self) -> None:
