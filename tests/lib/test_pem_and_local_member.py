@@ -10,16 +10,19 @@ import tempfile
 import unittest
 import zipfile
 
+import yaml
+
 from tests.harness import ROOT, java, kvctl, report
 from tests.harness.cluster import WRAPPER, environment
 from tests.harness.process import Running
 from tests.harness.secure import SecureCluster
-from tests.lib.readers import Reader
+from tests.lib.readers import TIMEOUTS_MS, Reader
 
 STAGE = 2
 NEEDS = ["servers"]
 
 SECONDS = 120
+VECTORS = pathlib.Path(ROOT, "tests", "vectors", "pem_files.yaml")
 KEY_COMMANDS = {
     "rsa": "genrsa -traditional 2048",
     "rsa-pss": "genpkey -algorithm RSA-PSS",
@@ -89,6 +92,51 @@ class PemFiles(unittest.TestCase):
             with self.subTest(content):
                 self.assert_both_accept(self.write("ca", b"# Our CA\n" + ca + b"The end\n"),
                                         self.write("both", content), "-")
+
+    def read_with_kvctl(self, ca: str, client: str) -> str:
+        return subprocess.run(
+            [kvctl.KVCTL, "--endpoints", self.member.client_url, "--cacert", ca, "--cert", client,
+             "--dial-timeout=60s", "--command-timeout=60s", "get", "key", "--print-value-only"],
+            env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+    def read_with_java(self, ca: str, client: str) -> str:
+        """The library retries until its timeout, which doubles until it has found the cause."""
+        self.reader.log_file.write_bytes(b"")
+        for timeout in TIMEOUTS_MS[1:]:
+            answer = self.reader.ask(self.member.endpoint, ca, client, "-", timeout)
+            if re.search("^ok|cannot use|certificate", answer):
+                break
+        return answer
+
+    def vector_blocks(self) -> dict[str, str]:
+        key, certificate = (block.decode() for block in self.issue("ed25519"))
+        ca = pathlib.Path(self.ca).read_text()
+        other = self.openssl("req -x509 -key new.key -subj /CN=other").decode()
+        blocks = {"ca": ca, "other": other, "key": key, "cert": certificate,
+                  "request": self.openssl("req -new -key new.key -subj /CN=other").decode(),
+                  "headless": ca.split("\n", 1)[1], "truncated": other[:len(other) // 2],
+                  "wide": ca.encode("utf-16-le").decode()}
+        return {name: block.rstrip("\n") for name, block in blocks.items()}
+
+    def test_the_vectors(self) -> None:
+        blocks = self.vector_blocks()
+        for vector in yaml.safe_load(VECTORS.read_bytes()):
+            with self.subTest(vector["name"]):
+                file = "ca" if "ca" in vector else "client"
+                paths = {"ca": self.ca, "client": self.write(
+                    "client", "{cert}\n{key}\n".format(**blocks).encode())}
+                ca = blocks["ca"].replace("CERTIFICATE", vector.get("label", "CERTIFICATE"))
+                text = vector[file].format(**dict(blocks, ca=ca))
+                paths[file] = self.write(file, text.replace("\n", vector.get("newline", "\n"))
+                                         .encode(vector.get("encoding", "utf-8")))
+                patterns = {"served": "^(ok )?value$", "untrusted": "not trusted|unknown CA",
+                            "refused": "(cannot use|TLS:) " + re.escape(paths[file])}
+                self.assertRegex(self.read_with_kvctl(**paths),
+                                 patterns[vector.get("kvctl", vector["expect"])])
+                self.assertRegex(self.read_with_java(**paths), patterns[vector["expect"]])
+                line = text.count("\n", 0, text.rfind(vector.get("warns", ""))) + 1
+                self.assertEqual(set(re.findall(r"at line (\d+) of (\S+);", self.reader.log())),
+                                 {(str(line), paths[file])} if "warns" in vector else set())
 
     def test_an_error_names_the_file_and_the_cause(self) -> None:
         other = self.issue("p256")[0]

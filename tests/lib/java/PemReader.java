@@ -4,10 +4,11 @@ import io.etcd.jetcd.ByteSequence;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.concurrent.ExecutionException;
 import kvd.Kvd;
 
-/** Reads a key through jetcd for each line ENDPOINTS CA CERTIFICATE KEY, where - means null. */
+/** Reads a key for each line ENDPOINTS CA CERTIFICATE KEY [TIMEOUT_MS]. - is null. */
 final class PemReader {
     private static Path path(String word) {
         return word.equals("-") ? null : Path.of(word);
@@ -18,6 +19,9 @@ final class PemReader {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split(" ");
             try (var kvd = Kvd.connect(words[0], path(words[1]), path(words[2]), path(words[3]))) {
+                if (words.length > 4) {
+                    kvd.setTimeout(Duration.ofMillis(Long.parseLong(words[4])));
+                }
                 System.out.println("ok " + kvd.etcd().getKVClient()
                         .get(ByteSequence.from("key", UTF_8)).get().getKvs().get(0).getValue());
             } catch (IllegalArgumentException | ExecutionException e) {

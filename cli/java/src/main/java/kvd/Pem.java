@@ -15,21 +15,28 @@ import java.security.spec.PKCS8EncodedKeySpec;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
+import java.util.OptionalLong;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Parses PEM as kvctl does: it skips text and blocks of other kinds, but no damaged block. */
 final class Pem {
+    private static final String CERTIFICATE = "(?:X509 )?CERTIFICATE";
+    private static final Pattern CERTIFICATE_MARKER =
+            Pattern.compile("(?:BEGIN|END)\\h+(?:[A-Z0-9]+\\h+)?CERTIFICATE(?! REQUEST)");
     private static final int SEQUENCE = 0x30;
     private static final int OCTET_STRING = 0x04;
     private static final byte[] VERSION_0 = {0x02, 1, 0};
 
     private Pem() { }
 
-    /** The groups are the label, the content and the last line, which a truncated block lacks. */
+    /**
+     * The groups are the label, the content and the last line, which a truncated block lacks. In
+     * concatenated files, a block can follow a byte order mark, or a last line without a newline.
+     */
     private static Matcher blocks(String pem, String label) {
-        return Pattern.compile("(?ms)^[ \\t]*-----BEGIN (" + label
-                + ")-----(.*?)(?:(-----END \\1-----)|\\z)").matcher(pem);
+        return Pattern.compile("(?ms)(?:^|(?<=-----END [A-Z0-9 ]{1,40}-----))[ \\t\\uFEFF]*"
+                + "-----BEGIN (" + label + ")-----(.*?)(?:(-----END \\1-----)|\\z)").matcher(pem);
     }
 
     private static byte[] content(Matcher block) throws GeneralSecurityException {
@@ -41,7 +48,7 @@ final class Pem {
 
     static X509Certificate[] certificates(String pem) throws GeneralSecurityException {
         var found = new ArrayList<X509Certificate>();
-        for (Matcher block = blocks(pem, "(?:X509 )?CERTIFICATE"); block.find();) {
+        for (Matcher block = blocks(pem, CERTIFICATE); block.find();) {
             found.add((X509Certificate) CertificateFactory.getInstance("X.509")
                     .generateCertificate(new ByteArrayInputStream(content(block))));
         }
@@ -49,6 +56,18 @@ final class Pem {
             throw new GeneralSecurityException("it has no PEM certificate");
         }
         return found.toArray(X509Certificate[]::new);
+    }
+
+    /**
+     * Returns the line of the first certificate that {@link #certificates} takes for text, as kvctl
+     * does. It may follow other text on its line, have another label, or be in UTF-16.
+     */
+    static OptionalLong firstSkippedLine(String pem) {
+        String rest = blocks(pem, CERTIFICATE)
+                .replaceAll(block -> block.group().replaceAll("[^\r\n]", " ")).replace("\0", "");
+        Matcher marker = CERTIFICATE_MARKER.matcher(rest);
+        return marker.find() ? OptionalLong.of(rest.substring(0, marker.end()).lines().count())
+                : OptionalLong.empty();
     }
 
     /** Accepts PKCS#8, PKCS#1 and SEC1, if the key belongs to the certificate. */
