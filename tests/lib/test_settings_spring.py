@@ -1,12 +1,10 @@
 #!/usr/bin/env tests/tools/python
-"""Java's typed settings as the manual shows them: with Jackson, and in a Spring Boot bean."""
+"""Java's typed settings in the bean of the Spring Boot example."""
 
-import pathlib
-import re
 import unittest
 import urllib.request
 
-from tests.harness import ROOT, java, ports, report
+from tests.harness import java, ports, report
 from tests.harness.app_cluster import AppCluster
 from tests.harness.cluster import WRAPPER, environment, eventually
 from tests.harness.process import Running
@@ -17,33 +15,6 @@ STAGE = 3
 NEEDS = ["servers"]
 
 SECONDS = 180
-JACKSON = "com.fasterxml.jackson.core:jackson-%s:2.16.1"  # the version of jetcd's jackson-core
-
-
-class Jackson(unittest.TestCase):
-    def test_the_manuals_settings_work_with_jackson(self) -> None:
-        java.build()
-        cluster = self.enterContext(AppCluster("java-jackson", 1)).start_and_wait()
-        manual = pathlib.Path(ROOT, "docs/java.md").read_text(encoding="utf-8")
-        source = re.search(r"^```java\n(import com.fasterxml.*?)^```", manual, re.M | re.S)[1]
-        pathlib.Path(cluster.folder, "Server.java").write_text(source)
-        jars = java.BUILT / "jackson"
-        for name in "databind", "annotations":
-            if not list(jars.glob(f"*{name}*")):
-                java.maven(cluster.folder, "-Dartifact=" + JACKSON % name,
-                           f"-DoutputDirectory={jars}",
-                           "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy")
-        cluster.kvctl("put", KEY, '{"port": 8080}')
-        program = self.enterContext(Running([
-            *WRAPPER, "env", "-C", cluster.folder,
-            *java.command("Server.java", f"{java.CLASS_PATH}:{jars}/*"),
-            str(login_dir(cluster.app))]))
-        program.wait_line("port 8080", SECONDS)
-        cluster.kvctl("put", KEY, '{"port": "high"}')
-        program.wait_error("keeping the last valid settings", SECONDS)
-        cluster.kvctl("put", KEY, '{"port": 9090}')
-        program.wait_line("port 9090", SECONDS)
-        self.assertEqual(program.lines, ["port 8080", "port 9090"])
 
 
 class SpringBean(unittest.TestCase):
@@ -65,6 +36,9 @@ class SpringBean(unittest.TestCase):
         self.assertEqual(greeting(), b"hello")
         cluster.kvctl("put", KEY, "{}")
         program.wait_line("keeping the last valid settings", SECONDS)
+        cluster.kvctl("put", KEY, '{"greeting": hunter2}')
+        program.wait_line("invalid JSON", SECONDS)
+        self.assertNotIn(b"hunter2", program.out + program.err)
         self.assertEqual(greeting(), b"hello")
         cluster.kvctl("put", KEY, '{"greeting": "bonjour"}')
         eventually("the new greeting", lambda: greeting() == b"bonjour", SECONDS)

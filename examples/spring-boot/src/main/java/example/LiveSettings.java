@@ -1,8 +1,9 @@
 package example;
 
+import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.IOException;
 import java.nio.file.Path;
-import java.util.Objects;
 import kvd.Kvd;
 import kvd.Settings;
 import org.springframework.context.annotation.Bean;
@@ -15,16 +16,27 @@ import org.springframework.web.bind.annotation.RestController;
 @Configuration
 @Profile("settings")
 class LiveSettings {
-    record Config(String greeting) {
-        Config {
-            Objects.requireNonNull(greeting, "greeting"); // an exception rejects the document
-        }
-    }
+    record Config(String greeting) { }
 
     @Bean
     Settings<Config> settings(Kvd kvd, ObjectMapper json) throws InterruptedException {
         return kvd.settings("/app/settings.json", // Spring closes them
-                document -> json.readValue(document, Config.class), Path.of("settings.cache"));
+                document -> parse(json, document), Path.of("settings.cache"));
+    }
+
+    /** An exception rejects the document, and is logged. Jackson's own could quote a password. */
+    private static Config parse(ObjectMapper json, byte[] document) throws IOException {
+        try {
+            Config config = json.readValue(document, Config.class);
+            if (config == null || config.greeting() == null) {
+                throw new IOException("greeting is missing");
+            }
+            return config;
+        } catch (JsonProcessingException e) {
+            var at = e.getLocation();
+            throw new IOException("invalid JSON or setting"
+                    + (at == null ? "" : " at " + at.offsetDescription()));
+        }
     }
 
     @Profile("settings")
