@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 import unittest
-from typing import Any
+from typing import Any, Callable
 
 from tests.harness import ROOT, report
 from tests.harness.app_cluster import AppCluster, api_of, login_files
@@ -29,7 +29,13 @@ PROGRAM = os.path.join(ROOT, "build", "lib-waits")
 class Link(Relay):
     def __init__(self, target_port: int) -> None:
         self.reconnected = threading.Event()  # while it was cut
+        self.breaks_when: Callable[[], bool] = lambda: False  # asked before each response
         super().__init__(target_port)
+
+    def forwards(self, client: socket.socket, is_upload: bool, data: bytes) -> bool:
+        if not is_upload and self.breaks_when():
+            self.breaks_when, self.cut = lambda: False, True
+        return not self.cut
 
     def pump(self, near: socket.socket) -> None:
         if self.cut:
@@ -69,10 +75,12 @@ class Waits(unittest.TestCase):
         self.assertIsNone(self.program.process.poll(), self.program.errors)
         return self.program.lines[answered]
 
+    def queue(self) -> Any:
+        return self.api.call("kvd.v1.Lock/Inspect", name=self.name.encode()).line
+
     def await_queue(self, length: int) -> Any:
         return eventually(f"the queue has {length} entries", lambda: [
-            line for line in [self.api.call("kvd.v1.Lock/Inspect", name=self.name.encode()).line]
-            if len(line) == length], SECONDS)[0]
+            line for line in [self.queue()] if len(line) == length], SECONDS)[0]
 
     def cancel_in_an_outage(self, hold: str, threads: str) -> int:
         """Returns the waiter's lease."""
@@ -103,11 +111,20 @@ class Waits(unittest.TestCase):
         self.assertEqual(self.member.calls("Release") - releases, 3)
         self.assert_a_late_request_is_removed(lease, "job")
 
+    def test_a_candidate_that_arrives_late_is_removed(self) -> None:
+        self.relay.breaks_when = lambda: len(self.queue()) == 2
+        self.assertNotEqual(self.ask("campaign", self.name, "4000"), "ok")
+        candidate = self.await_queue(2)[1]
+        self.relay.cut = False
+        self.await_queue(1)
+        self.api.call("etcdserverpb.KV/Put", key=candidate.key, lease=candidate.lease)
+        self.await_queue(1)
+
     def test_failed_waits_leave_nothing_without_a_thread(self) -> None:
         self.ask("threads", "off")
         leases = len(self.api.call("etcdserverpb.Lease/LeaseLeases").leases)
         self.assertEqual(self.ask("try", self.name), "busy")
-        self.assertEqual(self.ask("campaign", self.name), "busy")
+        self.assertEqual(self.ask("campaign", self.name, "300"), "busy")
         self.await_queue(1)
         self.assertEqual(len(self.api.call("etcdserverpb.Lease/LeaseLeases").leases), leases)
 

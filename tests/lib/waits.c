@@ -10,8 +10,6 @@
 
 #include "expect.h"
 
-#define WAIT_MS 300
-
 typedef int (*create_cb)(pthread_t *, const pthread_attr_t *, void *(*)(void *), void *);
 
 static atomic_bool exhausted;
@@ -99,10 +97,11 @@ static int run_job(struct kvd_bytes name, const struct kvd_lock_options *options
     return rc == 0 ? kvd_lock_release(lock, &err) : rc;
 }
 
-static int run_command(const char *command, const char *text, const char *hold)
+/* The detail is the name of a hold, or a campaign's wait in milliseconds. */
+static int run_command(const char *command, const char *text, const char *detail)
 {
-    struct kvd_lock_options options = {.lease = lease, .hold = hold};
-    struct kvd_campaign_options campaign = {.lease = lease, .wait_ms = WAIT_MS};
+    struct kvd_lock_options options = {.lease = lease, .hold = detail};
+    struct kvd_campaign_options campaign = {.lease = lease};
     struct kvd_bytes name = kvd_str(text);
     struct kvd_candidate *candidate;
     struct kvd_lock *lock;
@@ -125,6 +124,7 @@ static int run_command(const char *command, const char *text, const char *hold)
         return run_job(name, &(struct kvd_lock_options){.wait_ms = KVD_TRY});
     }
     if (strcmp(command, "campaign") == 0) {
+        campaign.wait_ms = strtol(detail, NULL, 10);
         return kvd_campaign(client, name, name, &campaign, &candidate, &err);
     }
     if (strcmp(command, "callbacks") == 0) {
