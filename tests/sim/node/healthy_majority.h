@@ -20,8 +20,7 @@ void healthy_majority_check(struct healthy_majority *health,
                             const struct node_cluster *cluster, uint64_t waiting_ms,
                             char *complaint, size_t size);
 
-/* How long such a majority may take to commit. The guarantee says about six election
- * timeouts, but each failed election adds one or two. */
+/* How long such a majority may take to commit. This is the bound of the guarantee. */
 uint64_t healthy_majority_wait_max_ms(const struct node_cluster *cluster);
 
 #endif
