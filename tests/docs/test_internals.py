@@ -17,7 +17,7 @@ NEEDS = []
 
 INVARIANTS = ROOT / "docs/internals/invariants.md"
 # IDs are permanent, so these numbers only grow.
-LAST_IDS = {"D": 15, "C": 8, "S": 5, "M": 3, "A": 2, "L": 4, "K": 5, "U": 4, "W": 3, "I": 2,
+LAST_IDS = {"D": 15, "C": 8, "S": 5, "M": 3, "A": 2, "L": 6, "K": 5, "U": 4, "W": 3, "I": 2,
             "P": 1}
 ID = re.compile(rf"\b(?!C11\b)[{''.join(LAST_IDS)}][1-9]\d?\b")  # C11 is the language
 NAMED_FUNCTION = re.compile(r"`(\w+)\(\)`(?: in `([\w/]+\.c)`)?")

@@ -246,7 +246,7 @@ Test(renewal_cover, a_user_without_the_permission_is_denied)
 
 /* The follower's read is answered before the grant, but ends after the renewal arrives.
  */
-Test(renewal_cover, a_read_from_before_the_arrival_does_not_report_a_new_lease_as_missing)
+Test(renewal_cover, a_read_before_the_arrival_is_not_used)
 {
     cr_assert_eq(grant(OTHER, 10), GRPC_OK);
     keep_at(follower, false);
