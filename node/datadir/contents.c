@@ -37,8 +37,9 @@ static const char *const numbered_databases[] = {"state-", "damaged-", "differs-
 static const char *const distinctive[] = {"COMMITTED", "CURRENT", "IDENTITY", "RESTORING",
                                           "RETIRED",   "STARTS",  "vote"};
 
-/* What an interrupted first start leaves. */
-static const char *const leftovers[] = {"LOCK", "IDENTITY.tmp", "MEMBERS", "MEMBERS.tmp"};
+/* What an interrupted first start leaves, or a shell pattern that misses hidden files. */
+static const char *const leftovers[] = {"LOCK", "IDENTITY.tmp", "MEMBERS", "MEMBERS.tmp",
+                                        APPLY_FAILURE_FILE};
 
 /* The certificates of --auto-tls, which stay in use across --rejoin. */
 #define CERTIFICATES "fixtures"

@@ -157,7 +157,7 @@ void apply_failure_watch_member(const char *data_dir, bool is_managed)
     (void)snprintf(command, sizeof(command), "%s %s%s --stop-before ",
                    is_managed ? "kvd init --from" : "kvctl snapshot restore",
                    is_shown ? data_dir : "DATA_DIR",
-                   is_managed ? "" : " --data-dir NEW_DIR");
+                   is_managed ? "" : " --data-dir NEW_DIR MEMBER_OPTIONS");
     if (data_dir == NULL || snprintf(file, sizeof(file), "%s/" APPLY_FAILURE_FILE,
                                      data_dir) >= (int)sizeof(file)) {
         file[0] = '\0';

@@ -108,7 +108,7 @@ class FatalEntry(unittest.TestCase):
         place, entry = fatal_bug.place(event), event["entry"]
         self.assertEqual((event["position"], fatal_bug.place(repeated)), (3, place))
         self.assertEqual(event["remedy"], "kvctl snapshot restore %s --data-dir NEW_DIR "
-                                          "--stop-before %s" % (data, place))
+                                          "MEMBER_OPTIONS --stop-before %s" % (data, place))
         self.check_refusals(member, early, entry)
         self.check_other_places(member, entry)
 

@@ -170,6 +170,7 @@ Test(datadir, what_file_systems_leave_is_no_matter)
     disk->ops->mkdir(disk, "/volume/lost+found");
     touch("/volume/.nfs000000000512a80f00000001");
     touch("/volume/.keep");
+    touch("/volume/.apply-failed"); /* rm * leaves it */
 
     cr_assert_eq(open_as("/volume", 0xc, 0x1), 0, "%s", err.text);
 }
