@@ -421,6 +421,10 @@ static void tend_links(struct link_pool *pool, int64_t now_ms)
     LIST_FOREACH_SAFE (at, &pool->links) {
         struct pooled *one = pooled_of(at);
 
+        if (one->role == ROLE_RETIRED && has_done_its_part(pool, one, now_ms) &&
+            !one->foreign && one->history == pool->lineage.history) {
+            link_displace(one->link);
+        }
         if (one->role == ROLE_RETIRED &&
             (link_n_streams(one->link) == 0 || n_retired > POOL_RETIRED_MAX ||
              has_done_its_part(pool, one, now_ms))) {
