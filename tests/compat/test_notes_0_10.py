@@ -196,9 +196,10 @@ class Current(NoteScripts, unittest.TestCase):
     def test_an_idle_go_holder_lists_the_members_less_often(self) -> None:
         holder = self.spawn(self.go_program(), env=self.user.environment, stdout=subprocess.PIPE)
         self.assertEqual(holder.stdout.readline(), b"held\n")
-        renewals, listings = map(self.member.calls, ("LeaseKeepAlive", "MemberList"))
+        renewed = "etcd_debugging_lease_renewed_total"
+        renewals, listings = self.member.metric(renewed), self.member.calls("MemberList")
         eventually("it has renewed six times",
-                   lambda: self.member.calls("LeaseKeepAlive") >= renewals + 6, SECONDS, 0.5)
+                   lambda: self.member.metric(renewed) >= renewals + 6, SECONDS, 0.5)
         self.expect(self.member.calls("MemberList") - listings >= 5, old=True, new=False)
 
         self.member.kvctl("lease", "revoke", "%x" % self.member.client.prefix(b"app/").kvs[0].lease)

@@ -39,10 +39,11 @@ class GoIdleHolder(unittest.TestCase):
         driver = drivers.Driver(drivers.GO, [member.endpoint])
         self.addCleanup(driver.close)
         driver("lock", "idle", lock="a", ttl=10)
-        renewals, listings = member.calls("LeaseKeepAlive"), member.calls("MemberList")
+        renewed = "etcd_debugging_lease_renewed_total"
+        renewals, listings = member.metric(renewed), member.calls("MemberList")
         eventually("it has listed the members twice",
                    lambda: member.calls("MemberList") >= listings + 2, 60, 0.5)
-        self.assertGreaterEqual(member.calls("LeaseKeepAlive") - renewals, 2)
+        self.assertGreaterEqual(member.metric(renewed) - renewals, 2)
 
 
 class GoUnits(unittest.TestCase):

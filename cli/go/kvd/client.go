@@ -60,7 +60,8 @@ type Client struct {
 	cancel context.CancelFunc
 
 	grants, tries, checks, releases gate
-	renewals                        [64]gate                  // by the bit length of the TTL: short leases cannot wait for long ones
+	renewals                        renewalStreams
+	lastLogin                       atomic.Pointer[issuedToken]
 	acquiring                       atomic.Int32              // calls of Lock in progress
 	keyRefused                      atomic.Pointer[time.Time] // when it first was, since a call was served
 	resting                         resting
@@ -92,9 +93,7 @@ func newClient(ctx context.Context, from source) *Client {
 	c := &Client{source: from, members: members{all: map[string]*member{}}, drained: make(chan struct{})}
 	c.grants, c.tries = newGate(laneCalls, gateWidth), newGate(laneCalls, gateWidth)
 	c.checks, c.releases = newGate(laneUpkeep, gateWidth), newGate(laneUpkeep, gateWidth)
-	for i := range c.renewals {
-		c.renewals[i] = newGate(laneRenewals, renewalsWidth)
-	}
+	c.renewals.open = map[streamKey]*renewalStream{}
 	c.watches = watches{bySpan: map[span]*watch{}, byID: map[int64]*watch{}, wake: make(chan struct{}, 1)}
 	c.open, c.cancel = context.WithCancel(ctx)
 	context.AfterFunc(c.open, func() { c.delayClose()() })

@@ -33,6 +33,7 @@ type fakeMember struct {
 	refusals   atomic.Int32 // the number of calls that it still refuses
 	listed     atomic.Value // the URL of another member
 	renewal    atomic.Pointer[metadata.MD]
+	renewals   atomic.Pointer[chan heldRenewal] // if set, the test answers them
 }
 
 func startFake(t *testing.T) *fakeMember {

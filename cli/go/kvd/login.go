@@ -29,6 +29,19 @@ type logins struct {
 
 func newLogins() *logins { return &logins{slot: make(chan struct{}, 1)} }
 
+type issuedToken struct {
+	user  string
+	reply *clientv3.AuthenticateResponse
+}
+
+type lastTokenKey struct{}
+
+// withLastToken lets a stream open without a login. If the member rejects that token, a unary call
+// replaces it.
+func withLastToken(ctx context.Context) context.Context {
+	return context.WithValue(ctx, lastTokenKey{}, true)
+}
+
 type memberAuth struct {
 	clientv3.Auth
 	*logins
@@ -36,13 +49,18 @@ type memberAuth struct {
 }
 
 func (a *memberAuth) Authenticate(ctx context.Context, _, _ string) (*clientv3.AuthenticateResponse, error) {
+	c := a.client
+	if last := c.lastLogin.Load(); last != nil && ctx.Value(lastTokenKey{}) != nil {
+		if user, _ := c.source.credentials(); user == last.user {
+			return last.reply, nil
+		}
+	}
 	select {
 	case a.slot <- struct{}{}:
 		defer func() { <-a.slot }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	c := a.client
 	if user, password := c.source.credentials(); time.Since(a.at) > loginShare || user != a.user {
 		ctx, cancel := context.WithTimeout(ctx, maxLogin)
 		defer cancel()
@@ -51,6 +69,7 @@ func (a *memberAuth) Authenticate(ctx context.Context, _, _ string) (*clientv3.A
 			return nil, err
 		}
 		a.latest, a.user, a.at = res, user, time.Now()
+		c.lastLogin.Store(&issuedToken{user, res})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

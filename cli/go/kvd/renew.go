@@ -7,7 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/bits"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,11 +39,10 @@ func (s *Session) keepAlive(sent instant) {
 	defer c.countLeases(-1)
 	ctx, cancel := either(s.held, c.open)
 	defer cancel()
+	r := &renewer{session: s, confirmed: sent.Time}
 	var err error
-	for err == nil && c.resting.wait(ctx, sent.Time, s.ttl/3) {
-		if sent, err = s.renew(ctx, sent.Add(s.validity())); err == nil {
-			s.extend(sent)
-		}
+	for err == nil && c.resting.wait(ctx, r.lastConfirmed(), s.ttl/3) {
+		err = r.renew(ctx)
 	}
 	if c.open.Err() != nil {
 		s.cancel(s.lost("the client was closed"))
@@ -62,34 +62,49 @@ func (s *Session) lose(reason string) {
 	logLater(slog.LevelWarn, "kvd: lease lost", "lease", fmt.Sprintf("%x", s.lease), "reason", reason)
 }
 
-// renew returns when the acknowledged request was sent, because the lease lasts for its TTL from
-// then. A late request stays open while it is repeated on a new connection, and any reply counts.
-func (s *Session) renew(ctx context.Context, deadline time.Time) (instant, error) {
-	type renewal struct {
-		pb.LeaseKeepAliveResponse
-		sent instant
-	}
-	var first atomic.Pointer[renewal]
-	c := s.client
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	renewals := c.renewals[bits.Len64(uint64(s.ttl/time.Second))%len(c.renewals)]
-	err := c.queue(ctx, renewals, s.ttl/8, func(a *attempt) error {
+// renewer has the open requests of one lease. While all disks stall, each waits for about the age
+// of the lease, and a repeated one waits from the start. So a late request stays open until the
+// answer to a newer one arrives, and every answer counts.
+type renewer struct {
+	session *Session
+
+	mu        sync.Mutex
+	confirmed time.Time // when the newest answered request was sent
+	open      []openRenewal
+	began     time.Time // the latest call of renew
+	done      context.CancelFunc
+}
+
+type openRenewal struct {
+	began  time.Time
+	cancel context.CancelFunc
+}
+
+func (r *renewer) lastConfirmed() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.confirmed
+}
+
+// renew repeats a request on new connections until one is answered. It fails if the lease ran out or
+// was rejected, unless the answer to an earlier request has extended it meanwhile.
+func (r *renewer) renew(ctx context.Context) error {
+	s, c := r.session, r.session.client
+	r.mu.Lock()
+	before := r.confirmed
+	round, done := context.WithDeadline(ctx, before.Add(s.validity()))
+	r.began, r.done = time.Now(), done
+	r.mu.Unlock()
+	defer done()
+	var alone atomic.Bool
+	err := c.retry(round, laneRenewals, s.ttl/8, func(a *attempt) error {
 		late, failed := *a, make(chan error, 1)
-		late.ctx = ctx
 		c.share(a.link)
 		go func() {
 			defer c.release(late.link)
-			// A stream with one request and one response is a unary call on the wire.
-			r := &renewal{sent: instantNow()}
-			if err := late.invoke(ctx, "/etcdserverpb.Lease/LeaseKeepAlive", &pb.LeaseKeepAliveRequest{ID: s.lease},
-				&r.LeaseKeepAliveResponse, background); err != nil {
+			if err := r.request(ctx, &late, &alone); err != nil {
 				failed <- err
-				return
 			}
-			late.served()
-			first.CompareAndSwap(nil, r)
-			cancel()
 		}()
 		select {
 		case err := <-failed:
@@ -98,16 +113,69 @@ func (s *Session) renew(ctx context.Context, deadline time.Time) (instant, error
 			return a.ctx.Err()
 		}
 	})
-	r := first.Load()
-	switch {
-	case r == nil:
-		return instant{}, errors.New("its lease could not be renewed: " + statusOf(err).Message())
-	case r.TTL <= 0:
-		return instant{}, errors.New("its lease has expired or was revoked")
-	case s.lock == "" && clusterOf(r) != s.cluster: // the backup may have holds that were released
-		return instant{}, errors.New("the cluster was restored")
+	if r.lastConfirmed().After(before) {
+		return nil
 	}
-	return r.sent, nil
+	return errors.New("its lease could not be renewed: " + statusOf(err).Message())
+}
+
+// request outlives its attempt. A rejection ends a whole stream, so each lease then asks alone.
+func (r *renewer) request(ctx context.Context, a *attempt, alone *atomic.Bool) (err error) {
+	s := r.session
+	ctx, cancel := context.WithTimeout(ctx, s.validity())
+	defer cancel()
+	a.ctx = ctx
+	sent := instantNow()
+	r.mu.Lock()
+	r.open = append(r.open, openRenewal{sent.Time, cancel})
+	r.mu.Unlock()
+
+	var res *pb.LeaseKeepAliveResponse
+	shares := !alone.Load()
+	if shares {
+		res, err = s.client.renewals.renew(ctx, a.link, s.lease, s.ttl)
+		err = a.accept(res, err)
+	}
+	if !shares || err != nil && !ofMember(err) {
+		alone.Store(true)
+		// A stream with one request and one response is a unary call on the wire.
+		res, sent = &pb.LeaseKeepAliveResponse{}, instantNow()
+		err = a.invoke(ctx, "/etcdserverpb.Lease/LeaseKeepAlive", &pb.LeaseKeepAliveRequest{ID: s.lease}, res, background)
+	}
+	if err != nil {
+		return err
+	}
+	a.served()
+	switch {
+	case res.TTL <= 0:
+		s.lose("its lease has expired or was revoked")
+	case s.lock == "" && clusterOf(res) != s.cluster: // the backup may have holds that were released
+		s.lose("the cluster was restored")
+	case s.Check() == nil:
+		r.confirm(sent)
+	}
+	return nil
+}
+
+// confirm takes the time at which an answered request was sent, because the lease lasts for its TTL
+// from then.
+func (r *renewer) confirm(sent instant) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if sent.After(r.confirmed) {
+		r.confirmed = sent.Time
+		r.session.extend(sent)
+	}
+	if !sent.Before(r.began) {
+		r.done()
+	}
+	r.open = slices.DeleteFunc(r.open, func(o openRenewal) bool {
+		useless := !o.began.After(sent.Time)
+		if useless {
+			o.cancel()
+		}
+		return useless
+	})
 }
 
 func (c *Client) countLeases(n int) {

@@ -19,7 +19,6 @@ const (
 	triesPerMember  = 3               // after refusals that the same member may overcome
 	newKeyPatience  = 2 * time.Second // kvctl login on a member revokes a key before it stores the next
 	gateWidth       = 32
-	renewalsWidth   = 512 // half of the server's default limit of open calls
 )
 
 // attempt is one try of an operation on one member.
