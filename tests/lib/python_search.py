@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import contextlib
 import itertools
+import queue
 import socket
 import threading
 import time
@@ -84,6 +85,22 @@ class SlowMember(Member):
         return super().service(details)
 
 
+class HeldMember(SlowMember):
+    """The test answers each renewal. It gets the lease's ID, a gate, and the stream's context."""
+
+    def __init__(self):
+        self.held = queue.SimpleQueue()
+        super().__init__()
+
+    def renew(self, requests, context):
+        for request in requests:
+            lease, gate = Message(request).integer(1), threading.Event()
+            self.held.put((lease, gate, context))
+            context.add_callback(gate.set)
+            gate.wait(SECONDS)
+            yield encode((2, lease), (3, 600))
+
+
 class Dials(unittest.TestCase):
     def setUp(self):
         for name in ("_links.DIAL_SECONDS", "_cluster.PATIENCE", "_renewer.PATIENCE"):
@@ -109,6 +126,32 @@ class Dials(unittest.TestCase):
         eventually("the renewals resume", lambda: renewer._line, SECONDS)
         # One for the calls and one for the renewals; the first member had one before.
         self.assertLessEqual(sum(len(member.peers) for member in members), 2 * len(members) + 1)
+
+    def test_the_answers_of_a_replaced_line_still_count(self):
+        for name in ("_renewer._OPEN_SECONDS", "_renewer.DIAL_SECONDS", "_search._REDIAL_SECONDS"):
+            self.enterContext(unittest.mock.patch("kvd." + name, 600))
+        member = HeldMember()
+        self.addCleanup(member.server.stop, None)
+        client = self.enterContext(kvd.Client(member.endpoint, timeout=SECONDS))
+        waiter, holder = [client.lease(600)._core._tenure for _ in range(2)]
+        waiter.waiting, renewer = True, holder._renewer
+        call = renewer._loop.call_soon_threadsafe
+        call(renewer._open)
+        member.held.get(timeout=SECONDS)[1].set()
+        replaced = eventually("a line stands", lambda: renewer._line, SECONDS)
+        call(renewer._make_due, waiter)
+        _, late_gate, late_stream = member.held.get(timeout=SECONDS)
+        arrived = kvd._tasks.now()
+        self.assertFalse(waiter.timers[0].cancelled(), "its next renewal waits for the answer")
+
+        call(renewer._seek)
+        dict(member.held.get(timeout=SECONDS)[:2] for _ in range(2))[holder.id].set()
+        eventually("another line stands", lambda: renewer._line is not replaced, SECONDS)
+        late_gate.set()
+
+        eventually("the late answer counts", lambda: not waiter.is_due(), SECONDS)
+        self.assertLessEqual(waiter.sent, arrived)
+        eventually("the replaced line is closed", lambda: not late_stream.is_active(), SECONDS)
 
     def test_a_new_stream_renews_every_due_lease_once_in_its_first_round(self):
         def make_due(*due):

@@ -5,7 +5,6 @@ import asyncio
 import concurrent.futures
 import contextlib
 import gc
-import heapq
 import logging
 import math
 import os
@@ -307,27 +306,15 @@ class Application(OneMember):
                 wait.result()
         self.assertLess(len(reads), 30)  # three for each candidate, and retries
 
-    def test_waiters_do_not_fill_a_slow_renewal_stream_before_a_holder(self):
-        def fill():
-            while due := renewer._take_due(line):
-                line.sent.append((0, due))
-            return [due.waiting for _, due in line.sent]
+    def test_waiters_and_other_ttls_do_not_share_the_renewal_stream_of_a_holder(self):
+        async def streams():
+            line = _Line(unittest.mock.Mock())
+            for waiting, ttl in [(True, 10)] * 200 + [(False, ttl) for ttl in (10, 11, 60, 63, 64)]:
+                line.send(unittest.mock.Mock(id=1, waiting=waiting, ttl=ttl),
+                          unittest.mock.Mock(metadata=list))
+            return [len(stream.sent) for stream in line.streams.values()]
 
-        def queue(waiting, count):
-            for tenure in (unittest.mock.Mock(waiting=waiting, valid_until=1, reason="")
-                           for _ in range(count)):
-                heapq.heappush(renewer._due, (waiting, 1, id(tenure), tenure))
-
-        async def new_line():
-            return _Line(None)
-
-        renewer, line = Renewer(None), asyncio.run(new_line())
-        queue(True, 200)
-        self.assertEqual(fill(), [True] * 16)
-        queue(False, 1)
-        self.assertEqual(fill(), [True] * 16 + [False])
-        line.answers.extend([-math.inf] * 50 + [math.inf] * 50)  # only recent answers count
-        self.assertEqual(len(fill()), 50)
+        self.assertEqual(asyncio.run(streams()), [200, 1, 1, 2, 1])
 
     def test_a_lock_is_kept_beside_many_waiters(self):
         self.run_program("""if True:

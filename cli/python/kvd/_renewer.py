@@ -1,7 +1,13 @@
 """Renews the leases of a client and reports their loss, on a thread that does nothing else.
 
-All renewals share one standing stream, the most urgent first. If it stalls or breaks, a search
-opens streams on other connections beside it, and the first stream that delivers a renewal stays.
+All renewals share one standing line, the most urgent first. If it stalls or breaks, a search
+opens lines on other connections beside it, and the first line that delivers a renewal stays.
+
+While all disks stall, a renewal waits for about the age of its lease, and a repeated one waits from
+the start. So renewals go out on schedule, answered or not, and a line that was replaced stays open
+while its answers can extend a lease. A member answers a stream in order, so a line has one stream
+for each class of TTL.
+
 Nothing here waits for the client's event loop, its connections or its logins.
 """
 
@@ -15,7 +21,7 @@ from typing import Any, Callable, Coroutine, Optional
 
 from . import _fork, _log
 from ._attempt import PATIENCE, PROBE_SECONDS, Attempt, not_responding
-from ._channel import ThreadChannel
+from ._channel import Metadata, ThreadChannel
 from ._cluster import Cluster
 from ._failure import Code, Failure, Kind
 from ._links import Lane, Link, Spares
@@ -29,12 +35,12 @@ from ._wire import Message, encode
 _KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 _BACKGROUND = ("kvd-background", "true")  # the member may delay renewals to share a sync
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
-_WINDOW = 128  # renewals that are sent and not answered
-_WAITERS_WINDOW_MIN = 16
+_OFFERS_MAX = 128  # leases that each line of a search renews
+_CLASS_BITS = 4  # the highest of a TTL, which leases on one stream have in common
 _GROUP_MAX = 64  # renewals that become due together
-_BACKLOG_SECONDS = 0.5  # for which the renewals of waiters may delay that of a holder
 _REJECTIONS_MAX = 2  # in a row: the stream's token, and one that another call has fetched
 _OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
+_UNPROBED_SECONDS = 1.0  # of a line that is not the standing one
 _SEARCH_PAUSE = 0.1  # between two searches, for a member that ends each stream
 _HEAD_START_SECONDS = 2.0  # of a search, over that of the client's calls
 _NOTICE_SECONDS = 0.25  # for this thread to notice a broken connection
@@ -51,6 +57,7 @@ class Tenure:
         self.waiting = False  # it only keeps a queue position, so holders take precedence
         self.signals: dict[threading.Event, None] = {}  # set on the renewal thread at its loss
         self.timers: list[asyncio.TimerHandle] = []
+        self.asked = -math.inf  # when it last became due
         self.reason = ""
         self.on_lost = on_lost  # called on the client's loop
         self._renewer = renewer
@@ -62,6 +69,9 @@ class Tenure:
         self.sent, self.ttl = sent, ttl
         self.valid_until = sent + ttl - min(ttl / 5, _MARGIN_MAX)
         self.validity.extend(self.valid_until)
+
+    def is_due(self) -> bool:
+        return self.sent < self.asked and not self.reason
 
     def why_lost(self) -> str:
         """Any thread may ask. The clock decides, because the process may have been paused."""
@@ -86,34 +96,74 @@ def _urgency(tenure: Tenure) -> tuple[bool, float]:
     return tenure.waiting, tenure.valid_until
 
 
+def _class_of(tenure: Tenure) -> tuple[bool, int]:
+    """Waiters have their own streams, so that thousands of them do not delay a holder."""
+    shift = max(tenure.ttl.bit_length() - _CLASS_BITS, 0)
+    return tenure.waiting, tenure.ttl >> shift << shift
+
+
+class _Stream:
+    def __init__(self, line: "_Line", metadata: Metadata) -> None:
+        def receive(response: bytes | Failure) -> None:
+            self.inbox.append(response)
+            line.wake.set()
+
+        self.inbox: collections.deque[bytes | Failure] = collections.deque()
+        self.sent: collections.deque[tuple[float, Tenure]] = collections.deque()
+        self.needed_until = math.inf
+        self.call = line.link.channel().stream(_KEEP_ALIVE, metadata, receive)
+
+
 class _Line:
-    """One stream on a connection of its own."""
+    """The streams of one connection."""
 
     def __init__(self, link: Link) -> None:
         self.link = link
         self.task = asyncio.current_task()
-        self.sent: collections.deque[tuple[float, Tenure]] = collections.deque()
-        self.heard = -math.inf
-        self.answers: collections.deque[float] = collections.deque(maxlen=_WINDOW)  # their times
+        self.streams: dict[tuple[bool, int], _Stream] = {}
+        self.sent: dict[Tenure, float] = {}  # the latest request of each lease, until its answer
+        self.failed: Optional[_Stream] = None
+        self.heard = self.probed = -math.inf
         self.wake = asyncio.Event()
 
-    def has_room(self, waiting: bool) -> bool:
-        """A holder's renewal cannot overtake those that were sent, so waiters get only as many
-        places as the stream has lately answered in a short time."""
-        while self.answers and self.answers[0] < now() - _BACKLOG_SECONDS:
-            self.answers.popleft()
-        window = max(len(self.answers), _WAITERS_WINDOW_MIN) if waiting else _WINDOW
-        return len(self.sent) < window
+    def send(self, tenure: Tenure, attempt: Attempt) -> None:
+        if not self.sent:
+            attempt.extend()
+        if (key := _class_of(tenure)) not in self.streams:
+            self.streams[key] = _Stream(self, [*attempt.metadata(), _BACKGROUND])
+        stream = self.streams[key]
+        self.sent[tenure] = sent = now()
+        stream.sent.append((sent, tenure))
+        stream.needed_until = sent + tenure.ttl
+        stream.call.send(encode((1, tenure.id)))
 
-    def is_renewing(self, tenure: Tenure) -> bool:
-        return any(one is tenure and sent > tenure.sent for sent, one in self.sent)
+    def take_answered(self, stream: _Stream) -> tuple[float, Tenure]:
+        """Responses are in the order of the requests."""
+        sent, tenure = stream.sent.popleft()
+        if self.sent.get(tenure) == sent:
+            del self.sent[tenure]
+        return sent, tenure
+
+    def lacks(self, tenure: Tenure) -> bool:
+        return tenure.is_due() and self.sent.get(tenure, -math.inf) < tenure.asked
+
+    def is_useful(self) -> bool:
+        return any(sent > tenure.sent and not tenure.reason for tenure, sent in self.sent.items())
 
     def overdue(self) -> float:
         """When to look for another member; early enough to reach several within the TTL."""
-        if not self.sent:
-            return math.inf
-        sent, tenure = self.sent[0]
-        return max(sent, self.heard) + min(tenure.ttl / 10, PATIENCE)
+        oldest = (stream.sent[0] for stream in self.streams.values() if stream.sent)
+        return min((max(sent, self.heard) + min(tenure.ttl / 10, PATIENCE)
+                    for sent, tenure in oldest), default=math.inf)
+
+    def close_idle_streams(self) -> None:
+        for key, stream in list(self.streams.items()):
+            if not stream.sent and now() > stream.needed_until:
+                self.streams.pop(key).call.cancel()
+
+    def close_streams(self) -> None:
+        while self.streams:
+            self.streams.popitem()[1].call.cancel()
 
 
 class Renewer:
@@ -123,8 +173,9 @@ class Renewer:
         self._tenures: set[Tenure] = set()
         self._resting: dict[Tenure, None] = {}  # not due yet, in the order of their renewals
         self._due: list[tuple[bool, float, int, Tenure]] = []  # a heap
-        self._line: Optional[_Line] = None  # the standing stream
-        self._offers: set[Callable[[Tenure], None]] = set()  # one for each open stream
+        self._line: Optional[_Line] = None  # the standing line
+        self._late: set[_Line] = set()  # earlier standing lines, whose answers still count
+        self._offers: set[Callable[[Tenure], None]] = set()  # one for each open line
         self._member: Optional[Member] = None  # that it last used
         self._search: Optional[Search] = None
         self._searched = -math.inf
@@ -179,6 +230,9 @@ class Renewer:
 
     def _disconnect(self) -> None:
         self._stand(None)
+        while self._late:
+            if task := self._late.pop().task:
+                task.cancel()
         for link in self._spares.take_all():
             self._discard(link)
 
@@ -210,10 +264,12 @@ class Renewer:
     def _schedule(self, tenure: Tenure) -> None:
         for timer in tenure.timers:
             timer.cancel()
-        tenure.timers = [later(tenure.sent + tenure.ttl / 3, lambda: self._renew_group(tenure)),
+        due = max(tenure.sent, tenure.asked) + tenure.ttl / 3
+        tenure.timers = [later(due, lambda: self._renew_group(tenure)),
                          later(tenure.valid_until, tenure.expire)]
         self._resting.pop(tenure, None)
-        self._resting[tenure] = None
+        if not tenure.is_due():
+            self._resting[tenure] = None
 
     def _renew_group(self, due: Tenure) -> None:
         """Renewals that arrive together share one write to the Raft log. So the leases that are
@@ -223,27 +279,27 @@ class Renewer:
         early = (tenure for tenure in self._resting
                  if tenure is not due and tenure.sent + tenure.ttl / 6 <= moment)
         for tenure in [due, *itertools.islice(early, room)]:
-            del self._resting[tenure]
-            tenure.timers[0].cancel()
-            self._renew(tenure)
+            self._make_due(tenure)
+
+    def _make_due(self, tenure: Tenure) -> None:
+        tenure.asked = now()
+        tenure.timers[0].cancel()
+        tenure.timers[0] = later(tenure.asked + tenure.ttl / 3, lambda: self._renew_group(tenure))
+        self._resting.pop(tenure, None)
+        self._renew(tenure)
+
+    def _enqueue(self, tenure: Tenure) -> None:
+        heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
 
     def _renew(self, tenure: Tenure) -> None:
         if self._client_loop.is_closed():
             tenure.end("the event loop of its client was closed")
-        heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
+        self._enqueue(tenure)
         for offer in self._offers:
             offer(tenure)
         if self._line:
             self._line.wake.set()
         self._open()
-
-    def _take_due(self, line: _Line) -> Optional[Tenure]:
-        while self._due and line.has_room(self._due[0][0]):
-            _, valid_until, _, tenure = heapq.heappop(self._due)
-            if valid_until == tenure.valid_until and not tenure.reason and \
-                    not line.is_renewing(tenure):
-                return tenure
-        return None
 
     def _most_urgent(self) -> Tenure:
         return min(self._tenures, key=_urgency)
@@ -273,7 +329,7 @@ class Renewer:
         self._timer = later(deadline, self._seek)
 
     def _stand(self, line: Optional[_Line]) -> None:
-        """Makes this the only stream."""
+        """Makes this the only line that gets further renewals."""
         if self._timer:
             self._timer.cancel()
         if self._search:
@@ -281,10 +337,10 @@ class Renewer:
         old, self._line, self._search, self._timer = self._line, line, None, None
         if old and old is not line:
             old.link.suspect = True
-            for _, tenure in old.sent if self._tenures else ():
-                heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
-            if old.task and old.task is not asyncio.current_task():
-                old.task.cancel()
+            for tenure in old.sent if self._tenures else ():
+                self._enqueue(tenure)
+            self._late.add(old)
+            old.wake.set()
 
     def _attempt(self, line: _Line, patience: float = DIAL_SECONDS) -> Attempt:
         return Attempt(self.cluster.members, line.link, patience, independent=True)
@@ -308,10 +364,11 @@ class Renewer:
                 self.cluster.diagnose(line.link, failure)
             self._note(line, failure)
             revoked = failure.kind is Kind.KEY and not line.link.may_get_new_key(True)
-            if (revoked or failure.is_denied()) and line.sent:
-                line.sent.popleft()[1].end(f"it could not be renewed: {failure}")
+            if (revoked or failure.is_denied()) and line.failed and line.failed.sent:
+                line.failed.sent[0][1].end(f"it could not be renewed: {failure}")
         finally:
             probe.cancel()
+            self._late.discard(line)
             self._abandon(line)
             if self._tenures and not self._pauses:
                 self._spares.keep(line.link)
@@ -330,7 +387,8 @@ class Renewer:
                 return await self._exchange(line, attempt)
             except Failure as failure:
                 rejections = rejections + 1 if line.heard == heard else 1
-                if not login.discard(attempt, failure) or rejections > _REJECTIONS_MAX:
+                if not login.discard(attempt, failure) or rejections > _REJECTIONS_MAX or \
+                        line in self._late:
                     raise
             attempt.extend()
             if self._line is line:
@@ -340,78 +398,69 @@ class Renewer:
         """Its unanswered renewals are due again. A search that is under way continues."""
         if self._line is line:
             self._line = None
-            for _, tenure in line.sent:
+            for tenure in filter(Tenure.is_due, line.sent):
                 self._renew(tenure)
             self._open()
         line.sent.clear()
 
     async def _exchange(self, line: _Line, attempt: Attempt) -> None:
-        inbox: collections.deque[bytes | Failure] = collections.deque()
-
-        def receive(response: bytes | Failure) -> None:
-            inbox.append(response)
-            line.wake.set()
-
-        def send(tenure: Tenure) -> None:
-            if not line.sent:
-                attempt.extend()
-            line.sent.append((now(), tenure))
-            stream.send(encode((1, tenure.id)))
-
         def offer(tenure: Tenure) -> None:
-            """Each stream of a search carries every renewal, because the winner cancels the
+            """Each line of a search carries the same renewals, because the winner cancels the
             others. On slow disks, no time would be left to send theirs again."""
-            if self._line is not line and line.has_room(tenure.waiting) and \
-                    not (tenure.why_lost() or line.is_renewing(tenure)):
-                send(tenure)
+            if self._line is not line and line not in self._late and line.lacks(tenure) and \
+                    (tenure in line.sent or len(line.sent) < _OFFERS_MAX) and not tenure.why_lost():
+                line.send(tenure, attempt)
 
-        unanswered = [tenure for _, tenure in line.sent]  # by the previous stream
-        line.sent.clear()
-        metadata = [*attempt.metadata(), _BACKGROUND]
-        stream = line.link.channel().stream(_KEEP_ALIVE, metadata, receive)
+        unanswered, line.sent, line.failed = line.sent, {}, None  # by the previous streams
         try:
             for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
-                send(tenure)
-            for tenure in heapq.nsmallest(_WINDOW, self._tenures - self._resting.keys(),
+                line.send(tenure, attempt)
+            for tenure in heapq.nsmallest(_OFFERS_MAX, self._tenures - self._resting.keys(),
                                           key=_urgency):
                 offer(tenure)
             self._offers.add(offer)
-            while self._tenures:
-                while inbox:
-                    await self._answered(line, attempt, inbox.popleft())
-                while self._line is line and (due := self._take_due(line)):
-                    send(due)
-                if line.sent and now() >= attempt.limit:
-                    raise not_responding()
-                deadline = attempt.limit if line.sent else math.inf
-                if self._line is line and now() >= line.overdue():
-                    self._note(line, not_responding())
-                    self._seek()
-                elif self._line is line:
-                    deadline = min(deadline, line.overdue())
-                await until(line.wake, deadline)
+            while self._tenures and (line not in self._late or line.is_useful()):
+                for stream in list(line.streams.values()):
+                    while stream.inbox:
+                        await self._answered(line, stream, attempt)
+                while self._line is line and self._due:
+                    if line.lacks(due := heapq.heappop(self._due)[3]):
+                        line.send(due, attempt)
+                line.close_idle_streams()
+                await until(line.wake, self._watch(line, attempt))
         finally:
             self._offers.discard(offer)
-            stream.cancel()
+            line.close_streams()
 
-    async def _answered(self, line: _Line, attempt: Attempt, encoded: bytes | Failure) -> None:
-        """Responses are in the order of the requests."""
-        if isinstance(encoded, Failure):
+    def _watch(self, line: _Line, attempt: Attempt) -> float:
+        """Reacts to late answers, and returns when to check again. A member that passes probes
+        ends a stream itself if it cannot answer, so its line stays beside the search."""
+        limit = max(attempt.limit, line.probed + DIAL_SECONDS) if line.sent else math.inf
+        if now() >= limit:
+            raise not_responding()
+        if line in self._late:
+            return now() + _SEARCH_PAUSE
+        if self._line is not line:
+            return limit
+        if now() < line.overdue():
+            return min(limit, line.overdue())
+        self._note(line, not_responding())
+        self._seek()
+        return limit
+
+    async def _answered(self, line: _Line, stream: _Stream, attempt: Attempt) -> None:
+        line.failed = stream  # if this raises
+        if isinstance(encoded := stream.inbox.popleft(), Failure):
             raise encoded
         attempt.patience = DIAL_SECONDS
         attempt.extend()
-        response, member = await attempt.checked(Message(encoded)), attempt.member
-        if not line.sent:
+        response, line.failed = await attempt.checked(Message(encoded)), None
+        if not stream.sent:
             return
-        sent, tenure = line.sent.popleft()
-        if self._line is not line and self._member and self.trouble:
-            verb = "reconnected" if member is self._member else "failed over"
-            _log.info(f"lease renewals {verb} to {member.address}{self.trouble}")
-        line.heard = member.renewed = now()
-        member.diagnosis = ""
-        line.answers.append(line.heard)
-        self._member, self.trouble = member, ""
-        self._stand(line)
+        sent, tenure = line.take_answered(stream)
+        if line not in self._late:
+            self._note_success(line)
+            self._stand(line)
         if response.integer(3) <= 0:
             tenure.end("it has expired or was revoked")
         elif tenure.cluster_id not in (0, response.cluster_id()):
@@ -420,20 +469,31 @@ class Renewer:
             tenure.extend(sent, response.integer(3))
             self._schedule(tenure)
 
+    def _note_success(self, line: _Line) -> None:
+        member = line.link.member
+        if self._line is not line and self._member and self.trouble:
+            verb = "reconnected" if member is self._member else "failed over"
+            _log.info(f"lease renewals {verb} to {member.address}{self.trouble}")
+        line.heard = member.renewed = now()
+        member.diagnosis = ""
+        self._member, self.trouble = member, ""
+
     async def _probe(self, line: _Line) -> None:
         """Keeps the token and the member list fresh. Under overload a member refuses the probe
         and still renews, so only a renewal decides whether to leave it."""
-        login = self.cluster.login
+        login, due = self.cluster.login, now() + _UNPROBED_SECONDS
+        while self._line is not line and not (line.sent and now() >= due):
+            await asyncio.sleep(_SEARCH_PAUSE)
         while True:
-            while self._line is not line:
-                await asyncio.sleep(_SEARCH_PAUSE)
             attempt = self._attempt(line)
-            await login.refresh(attempt)
+            if self._line is line:
+                await login.refresh(attempt)
             attempt.patience = PATIENCE
             attempt.extend()
             try:
                 await login.run(attempt, attempt.probe)
+                line.probed = now()
             except Failure as failure:
-                if failure.of_member() and self._tenures and not line.sent:
-                    self._renew(self._most_urgent())
+                if failure.of_member() and self._line is line and self._tenures and not line.sent:
+                    self._make_due(self._most_urgent())
             await asyncio.sleep(PROBE_SECONDS)
