@@ -5,6 +5,7 @@ import static java.util.concurrent.TimeUnit.SECONDS;
 import com.google.protobuf.ByteString;
 import io.etcd.jetcd.api.KeyValue;
 import io.etcd.jetcd.api.LeaseGrantResponse;
+import io.etcd.jetcd.api.LeaseKeepAliveRequest;
 import io.etcd.jetcd.api.RangeRequest;
 import io.etcd.jetcd.api.RangeResponse;
 import java.util.concurrent.CompletableFuture;
@@ -35,6 +36,10 @@ final class Hold {
 
     static String key(String name, long lease) {
         return name + "/" + Long.toString(lease, 16);
+    }
+
+    ByteString renewRequest() {
+        return LeaseKeepAliveRequest.newBuilder().setID(lease).build().toByteString();
     }
 
     ByteString rangeRequest() {

@@ -1,13 +1,14 @@
 package kvd;
 
+import com.google.protobuf.ByteString;
 import io.etcd.jetcd.api.LeaseGrantRequest;
 import io.etcd.jetcd.api.LeaseGrantResponse;
-import io.etcd.jetcd.api.LeaseKeepAliveRequest;
 import io.etcd.jetcd.api.LeaseKeepAliveResponse;
 import io.etcd.jetcd.api.LeaseRevokeRequest;
 import io.grpc.Status;
 import java.util.ArrayDeque;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
@@ -19,7 +20,6 @@ import java.util.concurrent.Future;
 /** Grants, renews and revokes the leases of locks, and verifies that held keys still exist. */
 final class Leases {
     private static final int RENEWALS_PER_TTL = 3;
-    private static final int ATTEMPTS_PER_TTL = 8;
     private static final long RETRY_MS = 200;
     private static final long CALL_TIMEOUT_MS = 30_000;
     private static final long UNTIL_CLOSED_MS = Integer.MAX_VALUE;
@@ -33,6 +33,7 @@ final class Leases {
     private final Threads threads;
     private final Map<Hold, Schedule> schedules = new ConcurrentHashMap<>();
     private final Set<CompletableFuture<?>> revocations = ConcurrentHashMap.newKeySet();
+    private final Map<RenewalStream.Key, RenewalStream> streams = new HashMap<>();
     private final Queue<Schedule> toVerify = new ArrayDeque<>();
     private int verifying;
     private volatile boolean closed;
@@ -97,6 +98,8 @@ final class Leases {
     void tick() {
         schedules.keySet().removeIf(hold -> !hold.isAlive());
         Connection connection = route.connection();
+        streams.values().forEach(stream -> stream.endUnlessNeeded(connection));
+        streams.values().removeIf(RenewalStream::hasEnded);
         if (connection != null) {
             renewDue(connection);
             schedules.values().forEach(Schedule::queueVerification);
@@ -104,15 +107,14 @@ final class Leases {
         }
     }
 
-    /** The most urgent goes first. Those without a stream wait for a later tick. */
+    /** The most urgent goes first. Separate calls that find no stream wait for a later tick. */
     private void renewDue(Connection connection) {
-        int open = connection.openRenewals();
+        int spare = connection.streamLimit() + EXTRA_RENEWALS - connection.openRenewals();
         var due = schedules.values().stream().filter(schedule -> schedule.isDue(connection))
                 .sorted(Comparator.comparingLong(schedule -> schedule.hold.expiry())).toList();
         for (Schedule schedule : due) {
-            if (open < schedule.renewalLimit(connection)) {
+            if (!schedule.asksAlone || spare-- > 0) {
                 schedule.renew(connection, Threads.now());
-                open++;
             }
         }
     }
@@ -142,7 +144,7 @@ final class Leases {
         private final Hold hold;
         private Connection renewedOn;
         private Connection verifiedOn;
-        private Future<?> renewal;
+        private boolean asksAlone; // a stream was refused, possibly because of another lease
         private long nextAttempt;
         private long nextVerification = Threads.now() + VERIFY_MS;
 
@@ -156,13 +158,6 @@ final class Leases {
                     && (now >= nextAttempt || connection != renewedOn);
         }
 
-        /** Waiters leave half of the streams to holders, and repetitions another quarter. */
-        int renewalLimit(Connection connection) {
-            int streams = connection.streamLimit() + EXTRA_RENEWALS;
-            boolean repeats = connection == renewedOn && !renewal.isDone();
-            return streams - (hold.token() == 0 ? streams / 2 : 0) - (repeats ? streams / 4 : 0);
-        }
-
         void queueVerification() {
             if (hold.token() != 0 && Threads.now() >= nextVerification) {
                 toVerify.add(this);
@@ -170,25 +165,43 @@ final class Leases {
             }
         }
 
-        /** All members may be slow, so a late renewal stays open while it is repeated. */
+        /**
+         * All members may be slow. So renewals go out on schedule, answered or not, and a late one
+         * stays open while it is repeated on a new connection.
+         */
         void renew(Connection connection, long sent) {
+            boolean alone = asksAlone;
+            asksAlone = false;
             renewedOn = connection;
-            nextAttempt = sent + hold.ttlMs() / ATTEMPTS_PER_TTL;
-            var request = LeaseKeepAliveRequest.newBuilder().setID(hold.lease()).build();
-            // A stream with one request and one response is a unary call on the wire.
-            var call = connection.call(Connection.RENEW, request.toByteString(), CALL_TIMEOUT_MS,
-                    Map.of("kvd-background", "true")); // it may wait to share a sync
-            renewal = call;
+            nextAttempt = sent + hold.ttlMs() / RENEWALS_PER_TTL;
+            var call = alone ? callAlone(connection) : streams.computeIfAbsent(
+                    RenewalStream.Key.of(connection, hold),
+                    key -> new RenewalStream(connection, threads.control())).send(hold, sent);
             call.whenCompleteAsync((reply, error) -> {
                 if (error != null) {
-                    nextAttempt = Math.min(nextAttempt, Threads.now() + RETRY_MS);
-                    loseIfFinal("its lease cannot be renewed: ", error);
+                    noteFailure(error, alone);
                 } else if (Message.parse(LeaseKeepAliveResponse.parser(), reply).getTTL() <= 0) {
                     hold.lose("its lease has expired or was revoked");
                 } else {
                     hold.extend(sent);
                 }
             }, threads.control());
+        }
+
+        /** A stream with one request and one response is a unary call on the wire. */
+        private CompletableFuture<ByteString> callAlone(Connection connection) {
+            return connection.call(Connection.RENEW, hold.renewRequest(), CALL_TIMEOUT_MS,
+                    Map.of(RenewalStream.BACKGROUND, "true"));
+        }
+
+        private void noteFailure(Throwable error, boolean wasAlone) {
+            Failure failure = Failure.of(Status.fromThrowable(error));
+            long pauseMs = failure.isTemporary() ? RETRY_MS : 0;
+            nextAttempt = Math.min(nextAttempt, Threads.now() + pauseMs);
+            asksAlone = !failure.needsAnotherConnection();
+            if (wasAlone) {
+                loseIfFinal("its lease cannot be renewed: ", error);
+            }
         }
 
         /**

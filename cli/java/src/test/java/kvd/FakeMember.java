@@ -34,7 +34,9 @@ final class FakeMember extends HandlerRegistry {
     record Call(ServerCall<ByteString, ByteString> stream, Metadata headers, ByteString body) {
         void reply(ByteString message) {
             stream.sendMessage(message);
-            end(Status.OK);
+            if (!stream.getMethodDescriptor().getFullMethodName().equals(Connection.RENEW)) {
+                end(Status.OK);
+            }
         }
 
         void end(Status status) {
@@ -150,11 +152,11 @@ final class FakeMember extends HandlerRegistry {
         var method = Connection.unary(name).toBuilder()
                 .setType(MethodDescriptor.MethodType.BIDI_STREAMING).build();
         return ServerMethodDefinition.create(method, (stream, headers) -> {
-            stream.request(1);
+            stream.request(name.equals(Connection.RENEW) ? Integer.MAX_VALUE : 1);
+            stream.sendHeaders(new Metadata());
             return new ServerCall.Listener<ByteString>() {
                 @Override
                 public void onMessage(ByteString body) {
-                    stream.sendHeaders(new Metadata());
                     var call = new Call(stream, headers, body);
                     var handler = handlers.getOrDefault(method.getBareMethodName(), any -> { });
                     calls(method.getBareMethodName()).add(call);

@@ -28,7 +28,6 @@ class LockTest extends ClientFixture {
         var renewal = first().next("LeaseKeepAlive");
         long received = Threads.now();
         assertEquals("true", renewal.header("kvd-background"));
-        first().next("LeaseKeepAlive"); // it is repeated without an answer
         failOver();
         second().next("LeaseKeepAlive");
         renewal.reply(FakeMember.renewal(12));
@@ -107,8 +106,8 @@ class LockTest extends ClientFixture {
         var waiters = Stream.generate(() -> inThread(() -> kvd().lock("b", TTL)))
                 .limit(FakeMember.STREAM_LIMIT).toList();
         waiters.forEach(waiter -> assertFails(LockLostException.class, waiter));
-        var clients = first().calls("LeaseKeepAlive").stream().map(call -> call.client()).toList();
-        assertTrue(Collections.frequency(clients, clients.get(0)) < FakeMember.STREAM_LIMIT);
+        var streams = first().calls("LeaseKeepAlive").stream().map(FakeMember.Call::stream);
+        assertTrue(streams.distinct().count() < FakeMember.STREAM_LIMIT / 4);
 
         first().answer("Acquire", FakeMember.grant(FakeMember.TOKEN));
         first().answer("LeaseKeepAlive", FakeMember.renewal(0));
