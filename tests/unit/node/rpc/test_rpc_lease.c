@@ -1,5 +1,5 @@
 /* The Lease service of whole members. */
-#include "tests/unit/node/leases.h"
+#include "tests/unit/node/lease_users.h"
 
 static void one(void)
 {
@@ -198,6 +198,23 @@ Test(rpc_lease, too_many_keep_alives_without_an_answer_end_the_stream)
     cr_expect_eq(keeper_code, GRPC_RESOURCE_EXHAUSTED);
     cr_expect_str_eq(keeper_text, "etcdserver: too many requests");
     cr_expect_eq(members[1].node->renewals.n, 0);
+}
+
+Test(rpc_lease, keep_alives_within_the_rate_limit_are_answered_before_the_stream_ends)
+{
+    cr_assert_eq(grant(1, 600), GRPC_OK);
+    enable_authentication();
+    keep_at(1, false);
+    run_ms(20);
+    rate_close(&members[1].node->calls.user_rate);
+    rate_init(&members[1].node->calls.user_rate, 10);
+    for (int i = 0; i < 100; i++) {
+        keep(1);
+    }
+    run_ms(100);
+
+    cr_expect(n_kept >= 10 && n_kept < 100, "%zu", n_kept);
+    cr_expect(keeper_ended && keeper_code == GRPC_RESOURCE_EXHAUSTED, "%s", keeper_text);
 }
 
 Test(rpc_lease, client_that_leaves_before_its_answer_leaves_nothing_behind)
