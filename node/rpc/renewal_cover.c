@@ -102,8 +102,8 @@ static bool must_wait(const struct node *node, const struct renewal *item,
            !has_bug(node, LEASE_BUG_OVERDUE_FAILS);
 }
 
-/* A failure ends the whole stream, so renewals that need less time than one that must
- * keep waiting do so too. */
+/* A failure ends the whole stream, so renewals that need no more time than one that
+ * must keep waiting do so too. */
 static void spare_shorter_waits(const struct node *node, struct renewal_line *line,
                                 uint64_t now_ms)
 {
@@ -116,7 +116,8 @@ static void spare_shorter_waits(const struct node *node, struct renewal_line *li
         }
     }
     for (struct renewal *item = line->first; item != NULL; item = item->next) {
-        item->is_spared |= item->ttl > 0 && wait_ms_of(node, item) < longest_ms;
+        item->is_spared |=
+            item->ttl > 0 && longest_ms > 0 && wait_ms_of(node, item) <= longest_ms;
     }
 }
 

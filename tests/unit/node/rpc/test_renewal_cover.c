@@ -322,6 +322,21 @@ Test(renewal_cover, a_younger_lease_does_not_end_the_stream_of_one_at_risk)
     cr_assert(kept[0].ttl == 60 && kept[1].ttl == 60);
 }
 
+Test(renewal_cover, an_equal_wait_does_not_end_the_stream_of_a_lease_at_risk)
+{
+    cr_assert_eq(grant(OTHER, 3600), GRPC_OK);
+    cr_assert_eq(grant(LEASE, 30), GRPC_OK);
+    keep_at(follower, false);
+    keep(OTHER);
+    keep(LEASE);
+    run_ms(10000);
+    stall_ms(600000);
+    keep(OTHER);
+    keep(LEASE);
+    run_ms(11000);
+    cr_assert(n_kept == 4 && !keeper_ended, "%s", keeper_text);
+}
+
 Test(renewal_cover, a_much_longer_wait_does_not_hold_up_a_lease_at_risk)
 {
     cr_assert_eq(grant(OTHER, 3600), GRPC_OK);
