@@ -135,6 +135,7 @@ func (r *renewer) request(ctx context.Context, a *attempt, alone *atomic.Bool) (
 	if shares {
 		res, err = s.client.renewals.renew(ctx, a.link, s.lease, s.ttl)
 		err = a.accept(res, err)
+		shares = err != nil || res.ID == s.lease // a proxy may answer out of order
 	}
 	if !shares || err != nil && !ofMember(err) {
 		alone.Store(true)

@@ -7,8 +7,10 @@ import io.etcd.jetcd.api.LeaseKeepAliveResponse;
 import io.etcd.jetcd.api.LeaseRevokeRequest;
 import io.grpc.Status;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
@@ -20,6 +22,7 @@ import java.util.concurrent.Future;
 /** Grants, renews and revokes the leases of locks, and verifies that held keys still exist. */
 final class Leases {
     private static final int RENEWALS_PER_TTL = 3;
+    private static final int ATTEMPTS_PER_TTL = 8;
     private static final long RETRY_MS = 200;
     private static final long CALL_TIMEOUT_MS = 30_000;
     private static final long UNTIL_CLOSED_MS = Integer.MAX_VALUE;
@@ -34,6 +37,7 @@ final class Leases {
     private final Map<Hold, Schedule> schedules = new ConcurrentHashMap<>();
     private final Set<CompletableFuture<?>> revocations = ConcurrentHashMap.newKeySet();
     private final Map<RenewalStream.Key, RenewalStream> streams = new HashMap<>();
+    private final List<RenewalStream> lateStreams = new ArrayList<>();
     private final Queue<Schedule> toVerify = new ArrayDeque<>();
     private int verifying;
     private volatile boolean closed;
@@ -100,6 +104,8 @@ final class Leases {
         Connection connection = route.connection();
         streams.values().forEach(stream -> stream.endUnlessNeeded(connection));
         streams.values().removeIf(RenewalStream::hasEnded);
+        lateStreams.forEach(stream -> stream.endUnlessNeeded(null));
+        lateStreams.removeIf(RenewalStream::hasEnded);
         if (connection != null) {
             renewDue(connection);
             schedules.values().forEach(Schedule::queueVerification);
@@ -117,6 +123,20 @@ final class Leases {
                 schedule.renew(connection, Threads.now());
             }
         }
+    }
+
+    /**
+     * A late stream gets no further requests, because a proxy may find a better member.
+     */
+    private RenewalStream streamFor(Connection connection, Hold hold)
+    {
+        var key = RenewalStream.Key.of(connection, hold);
+        RenewalStream stream = streams.get(key);
+        if (stream != null && stream.hasWaited(hold.ttlMs() / ATTEMPTS_PER_TTL)) {
+            lateStreams.add(streams.remove(key));
+        }
+        return streams.computeIfAbsent(
+            key, unused -> new RenewalStream(connection, threads.control()));
     }
 
     private void verifyNext() {
@@ -165,22 +185,24 @@ final class Leases {
             }
         }
 
-        /**
-         * All members may be slow. So renewals go out on schedule, answered or not, and a late one
-         * stays open while it is repeated on a new connection.
-         */
+        /** All members may be slow, so a late renewal stays open while it is repeated. */
         void renew(Connection connection, long sent) {
             boolean alone = asksAlone;
             asksAlone = false;
             renewedOn = connection;
-            nextAttempt = sent + hold.ttlMs() / RENEWALS_PER_TTL;
-            var call = alone ? callAlone(connection) : streams.computeIfAbsent(
-                    RenewalStream.Key.of(connection, hold),
-                    key -> new RenewalStream(connection, threads.control())).send(hold, sent);
+            nextAttempt = sent + hold.ttlMs() / ATTEMPTS_PER_TTL;
+            var call = alone ? callAlone(connection)
+                             : streamFor(connection, hold).send(hold, sent);
             call.whenCompleteAsync((reply, error) -> {
                 if (error != null) {
                     noteFailure(error, alone);
-                } else if (Message.parse(LeaseKeepAliveResponse.parser(), reply).getTTL() <= 0) {
+                    return;
+                }
+                var response = Message.parse(LeaseKeepAliveResponse.parser(), reply);
+                if (!alone && response.getID() != hold.lease()) {
+                    asksAlone = true; // a proxy has answered out of order
+                    nextAttempt = Threads.now();
+                } else if (response.getTTL() <= 0) {
                     hold.lose("its lease has expired or was revoked");
                 } else {
                     hold.extend(sent);

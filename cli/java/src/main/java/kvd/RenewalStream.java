@@ -60,11 +60,19 @@ final class RenewalStream extends ClientCall.Listener<ByteString> {
         return reply;
     }
 
+    boolean hasWaited(long ms)
+    {
+        return !unanswered.isEmpty() && Threads.now() >= unanswered.element().sent + ms;
+    }
+
     boolean hasEnded() {
         return ended.isDone();
     }
 
-    /** On an earlier connection, it stays only while an answer could extend a lease. */
+    /**
+     * If it is late or on an earlier connection, it stays only while an answer could
+     * extend a lease.
+     */
     void endUnlessNeeded(Connection current) {
         boolean needed = connection == current && Threads.now() < neededUntil
                 || unanswered.stream().anyMatch(

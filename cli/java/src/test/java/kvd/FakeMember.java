@@ -4,6 +4,7 @@ import com.google.protobuf.ByteString;
 import io.etcd.jetcd.api.KeyValue;
 import io.etcd.jetcd.api.LeaseGrantRequest;
 import io.etcd.jetcd.api.LeaseGrantResponse;
+import io.etcd.jetcd.api.LeaseKeepAliveRequest;
 import io.etcd.jetcd.api.LeaseKeepAliveResponse;
 import io.etcd.jetcd.api.RangeResponse;
 import io.grpc.Grpc;
@@ -33,8 +34,16 @@ final class FakeMember extends HandlerRegistry {
 
     record Call(ServerCall<ByteString, ByteString> stream, Metadata headers, ByteString body) {
         void reply(ByteString message) {
-            stream.sendMessage(message);
-            if (!stream.getMethodDescriptor().getFullMethodName().equals(Connection.RENEW)) {
+            if (stream.getMethodDescriptor().getFullMethodName().equals(
+                    Connection.RENEW)) {
+                long lease = Message.parse(LeaseKeepAliveRequest.parser(), body).getID();
+                stream.sendMessage(Message.parse(LeaseKeepAliveResponse.parser(), message)
+                                       .toBuilder()
+                                       .setID(lease)
+                                       .build()
+                                       .toByteString());
+            } else {
+                stream.sendMessage(message);
                 end(Status.OK);
             }
         }

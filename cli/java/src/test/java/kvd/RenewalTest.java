@@ -58,6 +58,15 @@ class RenewalTest extends ClientFixture {
         assertEquals(1, leaseOf(first().next("LeaseKeepAlive")));
     }
 
+    @Test void anUnansweredRenewalIsRepeatedOnANewStreamAndStillCounts() throws Exception
+    {
+        Lock lock = kvd().lock("a", TTL);
+        var unanswered = first().next("LeaseKeepAlive");
+        assertNotSame(unanswered.stream(), first().next("LeaseKeepAlive").stream());
+        unanswered.reply(FakeMember.renewal(0));
+        awaitLoss(lock, "expired or was revoked");
+    }
+
     @Test
     void aDeniedRenewalEndsOnlyItsOwnLease() throws Exception {
         Set<Object> ended = ConcurrentHashMap.newKeySet();
