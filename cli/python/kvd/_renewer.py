@@ -421,7 +421,7 @@ class Renewer:
             self._offers.add(offer)
             while self._tenures and (line not in self._late or line.is_useful()):
                 for stream in list(line.streams.values()):
-                    while stream.inbox:
+                    while stream.inbox and not self._drop_timed_out(line, stream):
                         await self._answered(line, stream, attempt)
                 while self._line is line and self._due:
                     if line.lacks(due := heapq.heappop(self._due)[3]):
@@ -431,6 +431,22 @@ class Renewer:
         finally:
             self._offers.discard(offer)
             line.close_streams()
+
+    def _drop_timed_out(self, line: _Line, stream: _Stream) -> bool:
+        """In a stall, a member ends the stream of a long lease after a timeout. The renewals on
+        the line's other streams must not start over, and a search has begun already."""
+        failure = stream.inbox[0]
+        others = {key: other for key, other in line.streams.items() if other is not stream}
+        if not (isinstance(failure, Failure) and failure.code == Code.UNAVAILABLE and
+                stream.sent and now() > stream.sent[0][0] + PATIENCE and
+                any(other.sent for other in others.values())):
+            return False
+        line.streams = others
+        stream.call.cancel()
+        while stream.sent:
+            if (tenure := line.take_answered(stream)[1]).is_due():
+                self._renew(tenure)
+        return True
 
     def _watch(self, line: _Line, attempt: Attempt) -> float:
         """Reacts to late answers, and returns when to check again. A member that passes probes
