@@ -8,7 +8,7 @@ from tests.harness import report
 from tests.lib import stalls
 
 STAGE = 3
-NEEDS = ["servers", "released-last"]
+NEEDS = ["servers", "build/libkvd.so.0", "released-last"]
 
 SLOW_SECONDS = 40
 MANY = 3000

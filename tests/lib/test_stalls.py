@@ -5,7 +5,7 @@ from tests.harness import report
 from tests.lib import stalls
 
 STAGE = 2
-NEEDS = ["servers"]
+NEEDS = ["servers", "build/libkvd.so.0"]
 
 
 def setUpModule() -> None:
