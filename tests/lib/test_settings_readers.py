@@ -4,6 +4,8 @@
 import asyncio
 import concurrent.futures
 import random
+import sys
+import threading
 import unittest
 from typing import Any
 
@@ -58,45 +60,75 @@ class Readers(unittest.TestCase):
         self.assert_nothing_new(loop)
         self.assertEqual(loop.current, 5)
 
-    def test_a_lone_reader_keeps_an_iterator_and_mixes_it_with_loops(self) -> None:
-        for seed in range(5):
-            with self.subTest(seed=seed), self.client.settings("key", int) as settings:
-                rng, kept, newest, seen = random.Random(seed), iter(settings), settings.current, 0
-                for _ in range(20):
-                    if rng.random() < 0.3:
-                        newest += 1
-                        self.put(newest)
-                        eventually("it arrives", lambda: settings.current == newest, SECONDS, 0.002)
-                    reader = rng.choice([lambda: kept, lambda: settings, lambda: iter(settings)])()
-                    if seen == newest:
-                        self.assert_nothing_new(reader)
-                    else:
-                        seen = reader.next(0)
-                        self.assertEqual(seen, newest)
-                    del reader
+    def first_item(self, loop: Any, change: int = 0) -> Any:
+        """Reads as a for statement does. A loop that waits gets the change, or else None."""
+        timer = threading.Timer(0.1, self.put, [change]) if change else \
+            threading.Timer(SECONDS, self.settings.close)
+        timer.start()
+        item = next(loop, None)
+        if not change:
+            timer.cancel()
+        timer.join()
+        return item
+
+    def test_the_loops_of_a_reader_that_keeps_an_iterator_yield_each_value_once(self) -> None:
+        rng, kept = random.Random(0), iter(self.settings)
+        self.assertEqual(next(kept), 1)
+        for newest in range(2, 20):
+            if rng.random() < 0.5:
+                self.assertEqual(self.first_item(iter(self.settings), change=newest), newest)
+            else:
+                self.put(newest)
+                eventually("it arrives", lambda: self.settings.current == newest, SECONDS, 0.002)
+                self.assertEqual(self.first_item(rng.choice([kept, self.settings])), newest)
+
+    def test_a_kept_iterator_gets_a_change_that_a_loop_has_yielded(self) -> None:
+        kept = iter(self.settings)
+        self.assertEqual(next(kept), 1)
+        self.assertEqual(self.first_item(iter(self.settings), change=2), 2)
+        self.assertEqual(kept.next(0), 2)
 
     def test_a_reader_gets_what_only_another_thread_has_seen(self) -> None:
-        handed = iter(self.settings)
-        self.assertEqual(self.pool.submit(handed.next, 0).result(), 1)
         kept = iter(self.settings)
-        self.assertEqual(kept.next(0), 1)
-        del handed
+        self.assertEqual(next(kept), 1)
+        self.assertEqual(self.pool.submit(self.first_item, iter(self.settings)).result(), 1)
         self.put(2)
-        self.assertEqual(self.pool.submit(lambda: 2 in self.settings).result(SECONDS), True)
-        self.assertEqual(iter(self.settings).next(0), 2)
+        self.assertTrue(self.pool.submit(lambda: 2 in self.settings).result(SECONDS))
+        self.assertEqual(self.first_item(iter(self.settings)), 2)
 
-    def test_iterators_of_one_thread_that_both_stay_open_each_get_every_change(self) -> None:
-        first, second = iter(self.settings), iter(self.settings)
-        self.assertEqual(first.next(0), 1)
-        self.assert_nothing_new(second)
+    def test_a_subscriber_that_reconnects_beside_another_thread_gets_the_value(self) -> None:
+        other = self.pool.submit(iter, self.settings).result()
+        self.assertEqual(self.pool.submit(next, other).result(SECONDS), 1)
+        for _ in range(3):
+            self.assertEqual(self.first_item(iter(self.settings)), 1)
+        for _ in range(3):
+            loop = iter(self.settings)  # the previous one is still open during this call
+            self.assertEqual(self.first_item(loop), 1)
+        self.assertEqual(self.first_item(iter(self.settings)), 1)
+
+    def test_iterators_that_are_created_before_any_is_read_each_get_every_value(self) -> None:
+        loops = [iter(self.settings), iter(self.settings)]
+        self.assertEqual([self.first_item(loop) for loop in loops], [1, 1])
         self.put(2)
-        self.assertEqual([first.next(SECONDS), second.next(0)], [2, 2])
+        self.assertEqual([self.first_item(loop) for loop in loops], [2, 2])
+
+    def test_a_task_gathers_the_values_of_its_iterators(self) -> None:
+        async def main() -> None:
+            async with kvd.aio.Client(self.endpoint, **self.files) as client, \
+                    client.settings("key", int) as settings:
+                first, second = aiter(settings), aiter(settings)
+                for value in 1, 2:
+                    both = asyncio.gather(anext(first), anext(second))
+                    self.assertEqual(await asyncio.wait_for(both, SECONDS), [value, value])
+                    await client.put("key", "2")
+
+        asyncio.run(main())
 
     def test_overlapping_loops_each_get_every_change_and_end_at_the_close(self) -> None:
         first = iter(self.settings)
         self.assertEqual(first.next(0), 1)
         second = iter(self.settings)
-        self.assertEqual(self.pool.submit(second.next, 0).result(), 1)
+        self.assertEqual(second.next(0), 1)
         for value in 2, 3:
             self.put(value)
             self.assertEqual([first.next(SECONDS), second.next(0)], [value, value])
@@ -128,8 +160,12 @@ class Readers(unittest.TestCase):
                 async for value in settings:
                     self.assertEqual(value, 1)
                     await assert_waits(settings.next())
-                    self.assertEqual(await asyncio.wait_for(
-                        asyncio.create_task(first_of(settings)), SECONDS), 1)
+                    if sys.version_info < (3, 12):  # wait_for creates a second task
+                        self.assertEqual(await asyncio.wait_for(first_of(settings), SECONDS), 1)
+                    else:
+                        await assert_waits(first_of(settings))
+                    second = asyncio.create_task(first_of(settings))
+                    self.assertEqual(await asyncio.wait_for(second, SECONDS), 1)
                     break
                 await assert_waits(first_of(settings))
                 await assert_waits(first_of(settings))  # the canceled loop no longer counts
@@ -145,7 +181,7 @@ class Readers(unittest.TestCase):
                 self.assertEqual(await asyncio.wait_for(anext(kept), SECONDS), 4)
                 change = asyncio.create_task(client.put("key", "5"))
                 self.assertEqual(await first_of(settings), 5)
-                await assert_waits(anext(kept))
+                self.assertEqual(await kept.next(0), 5)
                 await change
 
         asyncio.run(main())

@@ -296,7 +296,7 @@ class _Loop(Generic[T]):
         return self
 
     def __anext__(self) -> Awaitable[T]:
-        return self._settings._iterate_at(self._position.claim())
+        return self._settings._iterate_at(self._position.claim(may_be_loop=True))
 
     def next(self, timeout: Optional[Duration] = None) -> Awaitable[T]:
         return self._settings._next_at(self._position.claim(), timeout)

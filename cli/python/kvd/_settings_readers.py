@@ -1,9 +1,12 @@
 """Which version of the settings each reader has seen.
 
-Loops that overlap each have their own position. A lone reader, which is one thread or task, in
-effect has one, however it mixes next() and loops: a loop that is alone continues after the last
-item, a new loop or next() continues a loop that its reader has open, and a loop that ends leaves
-its position to next() and to its reader's other loops.
+Loops that overlap each have their own position. A lone reader in effect has one, however it mixes
+next() and loops: a loop that is alone continues after the last item, next() continues a loop that
+its own thread or task has open, and a loop that ends leaves its position to next().
+
+A loop also counts as alone beside one iterator that its own thread or task keeps, if that iterator
+had yielded a value when the loop was created. The kept iterator still gets every change, because it
+may serve another part of the program.
 """
 
 import asyncio
@@ -29,18 +32,16 @@ class Position:
         self.is_new = iterator is not None
         self.calls = 0  # in progress
         self.reader = _caller()  # that has opened or last read it
-        self.passed: tuple[object, int] = (None, 0)  # a reader, and what its ended loops have seen
+        self.may_be_loop = False  # a for statement never calls next(timeout)
+        self.yielded = 0  # the last version that it, or a loop that continues it, has yielded
+        self.kept: Optional[Position] = None  # the iterator that it continues, or may if it is new
+        self.kept_yielded = 0  # when this position was created
         self._iterator = None if iterator is None else weakref.ref(iterator)
 
-    def claim(self) -> "Position":
+    def claim(self, may_be_loop: bool = False) -> "Position":
         """Runs in the reader's thread or task, because an iterator can be handed to another."""
-        self.reader = _caller()
+        self.reader, self.may_be_loop = _caller(), may_be_loop
         return self
-
-    def seen_by_reader(self) -> int:
-        """Leaves out the start of a new loop, which another reader may have determined."""
-        reader, passed = self.passed
-        return max(0 if self.is_new else self.seen, passed if reader == self.reader else 0)
 
     def is_open(self) -> bool:
         """Python does not report a break to the iterator, but drops it."""
@@ -62,28 +63,29 @@ class Readers:
 
     def open(self, iterator: object) -> Position:
         position = Position(self._delivered, iterator)
+        opened = tuple(filter(Position.is_open, _OPENED.get()))
+        if kept := next((one for one in opened if one.yielded and one in self._loops), None):
+            position.kept, position.kept_yielded = kept, kept.yielded
         self._loops.append(position)
-        _OPENED.set((position, *filter(Position.is_open, _OPENED.get())))
+        _OPENED.set((position, *opened))
         return position
 
-    def _idle_beside(self, position: Position) -> list[Position]:
-        """The other loops of the same reader that are not waiting."""
-        return [one for one in self._loops
-                if one is not position and one.reader == position.reader and not one.calls]
-
-    def _start_of(self, position: Position) -> int:
-        own = self._idle_beside(position)
-        is_alone = len(self._loops) == 1 + len(own) and not self._outside.calls and \
-            all(one.is_new for one in own)
-        return max([position.seen if is_alone else 0, *(one.seen_by_reader() for one in own)])
+    def _start(self, position: Position) -> None:
+        kept, position.kept, position.is_new = position.kept, None, False
+        others = [one for one in self._loops if one is not position]
+        if self._outside.calls:
+            position.seen = 0
+        elif kept and others == [kept] and position.may_be_loop and \
+                kept.reader == position.reader and not kept.calls:
+            position.seen, position.kept = position.kept_yielded, kept
+            kept.kept = None  # it has ended, and a chain of ended loops would grow forever
+        elif others:
+            position.seen = 0
 
     def _choose(self, position: Optional[Position]) -> Position:
         for ended in [one for one in self._loops if not one.is_open() and not one.calls]:
             self._loops.remove(ended)
             self._outside.seen = max(self._outside.seen, ended.seen)
-            for loop in self._idle_beside(ended):
-                if not ended.is_new:
-                    loop.passed = ended.reader, max(ended.seen, loop.seen_by_reader())
         candidates = [position] if position else _OPENED.get()
         return next((one for one in candidates if one in self._loops), self._outside)
 
@@ -92,8 +94,7 @@ class Readers:
         """Yields the position for a call of that loop, or for one of next()."""
         position = self._choose(position)
         if position.is_new:
-            position.seen, position.is_new = self._start_of(position), False
-        position.seen = position.seen_by_reader()
+            self._start(position)
         position.calls += 1
         try:
             yield position
@@ -101,4 +102,6 @@ class Readers:
             position.calls -= 1
 
     def advance(self, position: Position, version: int) -> None:
-        position.seen = self._delivered = version
+        position.seen = position.yielded = self._delivered = version
+        if position.kept:
+            position.kept.yielded = version
