@@ -150,10 +150,10 @@ static void compare_mark(struct inspection *found, struct disk *disk, const char
     if (found->log.torn) {
         err_set(&found->log_err, ERR_CORRUPT,
                 "entry %" PRIu64 " of the Raft log was committed, but is damaged or half "
-                "copied; if the other members have a quorum, start this member with "
-                "--rejoin; to open a copy or the only member without the writes from "
-                "that entry on, stop the programs that use locks until you have run "
-                "kvctl revision advance on it, and delete %s/COMMITTED",
+                "copied; if the others have a quorum, start this member with --rejoin; "
+                "to open a copy or the only member without the writes from there on, "
+                "stop lock users until kvctl revision advance has run, and delete "
+                "%s/COMMITTED",
                 found->log.last + 1, dir);
     }
 }

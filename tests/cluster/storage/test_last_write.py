@@ -93,8 +93,8 @@ class LastWrite(unittest.TestCase):
         self.damage(member)
         self.cluster.start(member)
         self.assertEqual(member.wait_exit(), 1)
-        remedy = re.search(r"stop the programs that use locks until you have run kvctl ([a-z ]+) "
-                           r"on it, and delete (\S+/COMMITTED)", member.log_text())
+        remedy = re.search(r"stop lock users until kvctl ([a-z ]+) has run, "
+                           r"and delete (\S+/COMMITTED)", member.log_text())
         assert remedy, member.log_text()
 
         os.remove(remedy[2])
