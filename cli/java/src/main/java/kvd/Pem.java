@@ -24,6 +24,9 @@ final class Pem {
     private static final String CERTIFICATE = "(?:X509 )?CERTIFICATE";
     private static final Pattern CERTIFICATE_MARKER =
             Pattern.compile("(?:BEGIN|END)\\h+(?:[A-Z0-9]+\\h+)?CERTIFICATE(?! REQUEST)");
+    private static final Pattern STRICT_BLOCK = Pattern.compile(
+            "(?:(?!\\A)\\G\\uFEFF|(?<![^\\n]))(-----BEGIN ([A-Z0-9 ]+)-----[ \\t\\r]*\\n"
+            + "[^-]*+(?<=\\n)-----END \\2-----[ \\t\\r]*(?:\\n|\\z))");
     private static final int SEQUENCE = 0x30;
     private static final int OCTET_STRING = 0x04;
     private static final byte[] VERSION_0 = {0x02, 1, 0};
@@ -31,12 +34,17 @@ final class Pem {
     private Pem() { }
 
     /**
-     * The groups are the label, the content and the last line, which a truncated block lacks. In
-     * concatenated files, a block can follow a byte order mark, or a last line without a newline.
+     * Removes the byte order marks of concatenated files where kvctl's OpenSSL does: on the line
+     * directly after a complete block.
      */
+    static String withoutMarks(String pem) {
+        return STRICT_BLOCK.matcher(pem).replaceAll("$1");
+    }
+
+    /** The groups are the label, the content and the last line, which a truncated block lacks. */
     private static Matcher blocks(String pem, String label) {
-        return Pattern.compile("(?ms)(?:^|(?<=-----END [A-Z0-9 ]{1,40}-----))[ \\t\\uFEFF]*"
-                + "-----BEGIN (" + label + ")-----(.*?)(?:(-----END \\1-----)|\\z)").matcher(pem);
+        return Pattern.compile("(?ms)^[ \\t]*-----BEGIN (" + label
+                + ")-----(.*?)(?:(-----END \\1-----)|\\z)").matcher(pem);
     }
 
     private static byte[] content(Matcher block) throws GeneralSecurityException {
@@ -59,8 +67,8 @@ final class Pem {
     }
 
     /**
-     * Returns the line of the first certificate that {@link #certificates} takes for text, as kvctl
-     * does. It may follow other text on its line, have another label, or be in UTF-16.
+     * Returns the line of the first certificate that {@link #certificates} takes for text. It may
+     * follow other text or a byte order mark on its line, have another label, or be in UTF-16.
      */
     static OptionalLong firstSkippedLine(String pem) {
         String rest = blocks(pem, CERTIFICATE)
