@@ -99,11 +99,11 @@ class PemFiles(unittest.TestCase):
              "--dial-timeout=60s", "--command-timeout=60s", "get", "key", "--print-value-only"],
             env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
 
-    def read_with_java(self, ca: str, client: str) -> str:
+    def read_with_java(self, ca: str, client: str, *lease: int) -> str:
         """The library retries until its timeout, which doubles until it has found the cause."""
         self.reader.log_file.write_bytes(b"")
         for timeout in TIMEOUTS_MS[1:]:
-            answer = self.reader.ask(self.member.endpoint, ca, client, "-", timeout)
+            answer = self.reader.ask(self.member.endpoint, ca, client, "-", timeout, *lease)
             if re.search("^ok|cannot use|certificate", answer):
                 break
         return answer
@@ -137,6 +137,11 @@ class PemFiles(unittest.TestCase):
                 line = text.count("\n", 0, text.rfind(vector.get("warns", ""))) + 1
                 self.assertEqual(set(re.findall(r"at line (\d+) of (\S+);", self.reader.log())),
                                  {(str(line), paths[file])} if "warns" in vector else set())
+
+    def test_a_stream_also_reports_an_untrusted_server(self) -> None:
+        blocks = self.vector_blocks()
+        self.assertIn("certificate is not trusted", self.read_with_java(
+            self.write("ca", blocks["other"].encode()), "-", 1))
 
     def test_an_error_names_the_file_and_the_cause(self) -> None:
         other = self.issue("p256")[0]

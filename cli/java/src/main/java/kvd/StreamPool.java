@@ -21,13 +21,15 @@ final class StreamPool {
 
     private final Cluster cluster;
     private final Threads threads;
+    private final Route main; // of the calls; only its errors are used
     private final List<Entry> entries = new ArrayList<>();
     private final Queue<Request> requests = new LinkedBlockingQueue<>();
     private volatile boolean closed;
 
-    StreamPool(Cluster cluster, Threads threads) {
+    StreamPool(Cluster cluster, Threads threads, Route main) {
         this.cluster = cluster;
         this.threads = threads;
+        this.main = main;
     }
 
     /** The result completes on the control thread. Canceling it withdraws the request. */
@@ -43,7 +45,7 @@ final class StreamPool {
 
     void tick() {
         assign();
-        failRequests(Threads.now(), "no member accepted a connection in time");
+        failRequests(Threads.now(), "no member accepted a connection in time" + main.errors());
         if (!closed && cluster.isKnown() && (entries.isEmpty() || !requests.isEmpty())
                 && entries.stream().allMatch(StreamPool::isFull)) {
             var route = new Route(cluster, threads, threads.streamLoop());
