@@ -75,7 +75,7 @@ static void *dispatch_thread(void *arg)
     return NULL;
 }
 
-int dispatch_start(struct dispatch *dispatch)
+int dispatch_begin(struct dispatch *dispatch)
 {
     int rc = 0;
 

@@ -26,7 +26,7 @@ struct dispatch *dispatch_new(void);
 
 /* Starts the thread unless it runs, which must precede the first job. Returns 0 or an
  * errno value. From any thread. */
-int dispatch_start(struct dispatch *dispatch);
+int dispatch_begin(struct dispatch *dispatch);
 
 /* No job may be left. A job's free function may call it. */
 void dispatch_free(struct dispatch *dispatch);

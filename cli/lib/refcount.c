@@ -222,7 +222,7 @@ void kvd_leave(struct kvd_client *client)
 
 int kvd_start_callbacks(struct dispatch *dispatch, struct kvd_error *err)
 {
-    int rc = dispatch_start(dispatch);
+    int rc = dispatch_begin(dispatch);
 
     return rc == 0 ? 0
                    : kvd_fail(err, KVD_SYSTEM, "cannot start a thread for callbacks: %s",

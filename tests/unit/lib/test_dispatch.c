@@ -57,7 +57,7 @@ static struct dispatch *started_dispatch(void)
 {
     struct dispatch *dispatch = dispatch_new();
 
-    cr_assert_eq(dispatch_start(dispatch), 0);
+    cr_assert_eq(dispatch_begin(dispatch), 0);
     return dispatch;
 }
 

@@ -277,7 +277,7 @@ Test(datadir_state, power_may_go_at_any_call_of_a_switch)
 
 /* The marker of an unfinished database can be missing, as after a full disk. With one,
  * its removal syncs the directory. */
-Test(datadir_state, a_switch_that_a_start_finds_unsynced_survives_a_power_failure)
+Test(datadir_state, a_switch_that_a_start_finds_unsynced_survives_a_cut)
 {
     for (uint64_t n = 0; n < 64; n++) {
         unsigned number = ++dir.last_number;

@@ -239,7 +239,7 @@ static int rename_after_wal_sync(struct disk *disk, const char *from, const char
 }
 
 /* The operator's copy may be only in the page cache. */
-Test(inspection, the_wal_of_a_database_that_is_put_back_is_synced_before_the_switch)
+Test(inspection, the_wal_of_a_returning_database_is_synced_before_the_switch)
 {
     put_database_back();
     cr_assert(shell("touch state-1.db-wal"));
