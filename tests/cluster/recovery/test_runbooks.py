@@ -27,6 +27,7 @@ OTHER_TESTS = {
     ("guide/disasters.md", "Look at a point in time"): "cluster/setup/test_guide.py",
     ("console.md", "Open the console"): "interop/test_console.py",
     ("upgrading.md", "Upgrade the static archive"): "deb/archives",
+    ("guide/disasters.md", "Restore before a failed command"): "cluster/setup/test_guide.py",
     ("migrating-from-etcd.md", "Migrating through a snapshot"): "interop/test_etcd_snapshot.py",
     ("migrating-from-etcd.md", "Migrating with a mirror"): "interop/test_migration.py",
     ("migrating-from-etcd.md", "Migrating back to etcd"): "interop/test_migration.py",
