@@ -125,18 +125,15 @@ final class Leases {
         }
     }
 
-    /**
-     * A late stream gets no further requests, because a proxy may find a better member.
-     */
-    private RenewalStream streamFor(Connection connection, Hold hold)
-    {
+    /** A late stream gets no further requests, because a proxy may find a better member. */
+    private RenewalStream streamFor(Connection connection, Hold hold) {
         var key = RenewalStream.Key.of(connection, hold);
         RenewalStream stream = streams.get(key);
         if (stream != null && stream.hasWaited(hold.ttlMs() / ATTEMPTS_PER_TTL)) {
             lateStreams.add(streams.remove(key));
         }
-        return streams.computeIfAbsent(
-            key, unused -> new RenewalStream(connection, threads.control()));
+        return streams.computeIfAbsent(key,
+                unused -> new RenewalStream(connection, threads.control()));
     }
 
     private void verifyNext() {
@@ -191,8 +188,7 @@ final class Leases {
             asksAlone = false;
             renewedOn = connection;
             nextAttempt = sent + hold.ttlMs() / ATTEMPTS_PER_TTL;
-            var call = alone ? callAlone(connection)
-                             : streamFor(connection, hold).send(hold, sent);
+            var call = alone ? callAlone(connection) : streamFor(connection, hold).send(hold, sent);
             call.whenCompleteAsync((reply, error) -> {
                 if (error != null) {
                     noteFailure(error, alone);

@@ -60,8 +60,7 @@ final class RenewalStream extends ClientCall.Listener<ByteString> {
         return reply;
     }
 
-    boolean hasWaited(long ms)
-    {
+    boolean hasWaited(long ms) {
         return !unanswered.isEmpty() && Threads.now() >= unanswered.element().sent + ms;
     }
 
@@ -69,10 +68,7 @@ final class RenewalStream extends ClientCall.Listener<ByteString> {
         return ended.isDone();
     }
 
-    /**
-     * If it is late or on an earlier connection, it stays only while an answer could
-     * extend a lease.
-     */
+    /** A late stream, or one of an earlier connection, stays while it could extend a lease. */
     void endUnlessNeeded(Connection current) {
         boolean needed = connection == current && Threads.now() < neededUntil
                 || unanswered.stream().anyMatch(

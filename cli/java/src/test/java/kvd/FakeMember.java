@@ -34,14 +34,10 @@ final class FakeMember extends HandlerRegistry {
 
     record Call(ServerCall<ByteString, ByteString> stream, Metadata headers, ByteString body) {
         void reply(ByteString message) {
-            if (stream.getMethodDescriptor().getFullMethodName().equals(
-                    Connection.RENEW)) {
+            if (stream.getMethodDescriptor().getFullMethodName().equals(Connection.RENEW)) {
                 long lease = Message.parse(LeaseKeepAliveRequest.parser(), body).getID();
                 stream.sendMessage(Message.parse(LeaseKeepAliveResponse.parser(), message)
-                                       .toBuilder()
-                                       .setID(lease)
-                                       .build()
-                                       .toByteString());
+                        .toBuilder().setID(lease).build().toByteString());
             } else {
                 stream.sendMessage(message);
                 end(Status.OK);

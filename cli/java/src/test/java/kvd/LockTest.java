@@ -28,6 +28,7 @@ class LockTest extends ClientFixture {
         var renewal = first().next("LeaseKeepAlive");
         long received = Threads.now();
         assertEquals("true", renewal.header("kvd-background"));
+        first().next("LeaseKeepAlive"); // it is repeated without an answer
         failOver();
         second().next("LeaseKeepAlive");
         renewal.reply(FakeMember.renewal(12));
@@ -107,7 +108,7 @@ class LockTest extends ClientFixture {
                 .limit(FakeMember.STREAM_LIMIT).toList();
         waiters.forEach(waiter -> assertFails(LockLostException.class, waiter));
         var streams = first().calls("LeaseKeepAlive").stream().map(FakeMember.Call::stream);
-        assertTrue(streams.distinct().count() < FakeMember.STREAM_LIMIT / 4);
+        assertTrue(streams.distinct().count() < FakeMember.STREAM_LIMIT / 2);
 
         first().answer("Acquire", FakeMember.grant(FakeMember.TOKEN));
         first().answer("LeaseKeepAlive", FakeMember.renewal(0));

@@ -58,8 +58,8 @@ class RenewalTest extends ClientFixture {
         assertEquals(1, leaseOf(first().next("LeaseKeepAlive")));
     }
 
-    @Test void anUnansweredRenewalIsRepeatedOnANewStreamAndStillCounts() throws Exception
-    {
+    @Test
+    void anUnansweredRenewalIsRepeatedOnANewStreamAndStillCounts() throws Exception {
         Lock lock = kvd().lock("a", TTL);
         var unanswered = first().next("LeaseKeepAlive");
         assertNotSame(unanswered.stream(), first().next("LeaseKeepAlive").stream());
