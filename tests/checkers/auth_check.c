@@ -212,7 +212,10 @@ static bool may_have_been(const struct check *check, const struct auth_ask *ask,
     const struct auth_history *user = &check->log->users[ask->user];
     uint32_t password = password_of(user, ask);
 
-    if (cluster_track_may_ask(check->track, moment->revision, false) && permitted) {
+    /* A renewal that arrives just before authentication is enabled names no user. */
+    if (cluster_track_may_ask(check->track, moment->revision, false) &&
+        (permitted ||
+         (ask->renews && cluster_track_may_ask(check->track, moment->revision, true)))) {
         return true;
     }
     for (size_t i = 0;
