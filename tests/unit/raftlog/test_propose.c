@@ -341,10 +341,22 @@ static void stop_disks(bool stopped)
     }
 }
 
+static int64_t running_wall_ms(struct env *env)
+{
+    return rig_wall_ms(env) + (int64_t)(rig_mono_ns(env) / 1000000);
+}
+
 /* Returns the leader's time after a stall of all disks, which still lasts. */
 static uint64_t pause_by_a_stall(uint64_t *leader)
 {
+    static struct env_ops ops;
+
     rig_open(&rig, "made-up", 3);
+    ops = rig_env_ops;
+    ops.wall_ms = running_wall_ms;
+    for (uint64_t id = 1; id <= 3; id++) {
+        rig.members[id].env.ops = &ops;
+    }
     *leader = rig_elect(&rig);
     stop_disks(true);
     rig_propose(&rig, *leader, "waits");
